@@ -137,7 +137,7 @@ def test_killed_exploration_can_be_resumed(whole, tmp_path):
 
 def test_death_of_a_worker_is_reported():
     with Shares(Bounds(), True, 2) as shares:
-        shares._workers[1]._process.kill()
+        shares._workers[1].child.process.kill()
         with pytest.raises(ShareFailed, match="exited with code -9; check that there is enough memory"):
             shares.call_all("begin")
 
