@@ -11,7 +11,6 @@ import errno
 import io
 import os
 import secrets
-import select
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
@@ -26,7 +25,7 @@ from quorate.raft.storage.disk import WRITE, perform
 from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.raft.storage.snapshots import MAGIC, PART, SnapshotFile, SnapshotWriter
-from quorate.system import files
+from quorate.system import files, loops
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
@@ -260,7 +259,7 @@ class StreamWriter:
                 raise InterruptedError(errno.EINTR, "the backup was aborted", name)
             written: int | None = self._stream.write(data)
             if written is None and isinstance(self._stream, io.RawIOBase):  # non-blocking, and full
-                select.select((), (self._stream,), ())
+                loops.wait_to_write(self._stream.fileno())
             else:
                 data = b"" if written is None else data[written:]
 
