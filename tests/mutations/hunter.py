@@ -5,18 +5,21 @@ The bug is applied as its modules are imported, so nothing of the product may be
 
 from __future__ import annotations
 
+import builtins
 import json
 import os
 import re
 import signal
 import sys
+import time
 from collections.abc import Iterable, Sequence
+from contextlib import contextmanager
+from importlib import import_module
 from importlib.machinery import SourceFileLoader
 from importlib.util import spec_from_file_location
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-SECONDS = 6
 SEED_TIMEOUT_S = 10  # of CPU time: a bug may make one run endless, and the next seed find it at once
 ONLY_SEED_TIMEOUT_S = 120  # a recorded seed must find its bug on a slower machine too
 
@@ -60,30 +63,57 @@ def _give_up(*_):
     raise EndlessError
 
 
-def _simulation(seed):
-    from quorate import Simulation
+def _simulation(seed, family="cluster"):
+    from tests.seeds import FAMILIES
 
-    return Simulation(seed, nodes=3 if seed % 2 else 5, seconds=SECONDS)
+    return FAMILIES[family](seed)
 
 
-def _violation(seed, timeout_s=SEED_TIMEOUT_S):
+@contextmanager
+def _cpu_limit(seconds):
     signal.signal(signal.SIGPROF, _give_up)
-    signal.setitimer(signal.ITIMER_PROF, timeout_s, 1)  # again and again: an actor may swallow the first one
+    signal.setitimer(signal.ITIMER_PROF, seconds, 1)  # again and again: an actor may swallow the first one
     try:
-        return _simulation(seed).run().violation
+        yield
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
 
 
-def first_failure(edits, seeds):
-    """Return how the first failing seed fails, whatever the cause; "" if all pass."""
+def _violation(seed, timeout_s, family="cluster"):
+    with _cpu_limit(timeout_s):
+        return _simulation(seed, family).run().violation
+
+
+def _described(seed, violation):
+    return f"seed {seed}, {violation.invariant}: {violation.message}" if violation else ""
+
+
+def survey(edits, family, seeds):
+    """Return for each seed: its number of events, the seed, its CPU time, the probes that it hits, and its failure."""
+    hit = set()
+    builtins.__probe__ = hit.add
     sys.meta_path.insert(0, EditedModules(edited(edits)))
+    import_module("tests.seeds")
+    at_import = set(hit)
+    runs = []
     for seed in seeds:
+        hit.clear()
+        began_s = time.process_time()
+        result = _simulation(seed, family).run()
+        seconds = time.process_time() - began_s
+        runs.append((result.events, seed, seconds, sorted(hit | at_import), _described(seed, result.violation)))
+    return runs
+
+
+def first_failure(edits, family, limits):
+    """Return how the first failing seed fails, whatever the cause; "" if all pass within their CPU time."""
+    sys.meta_path.insert(0, EditedModules(edited(edits)))
+    for seed, timeout_s in limits:
         try:
-            if violation := _violation(seed):
-                return f"seed {seed}: {violation.invariant}: {violation.message}"
+            if violation := _violation(seed, timeout_s, family):
+                return _described(seed, violation)
         except (Exception, EndlessError) as error:
-            return f"seed {seed}: {error!r}"
+            return f"seed {seed}, {type(error).__name__}: {error}"
     return ""
 
 
@@ -139,4 +169,5 @@ def _features(simulation):
 
 if __name__ == "__main__":
     command, *arguments = json.loads(sys.argv[1])
-    print(json.dumps({"hunt": hunt, "first_failure": first_failure, "features": features}[command](*arguments)))
+    commands = {each.__name__: each for each in (hunt, survey, first_failure, features)}
+    print(json.dumps(commands[command](*arguments)))

@@ -1,114 +1,172 @@
-"""Draw mechanical mutants of `raft/` at random, to find what the simulator and the tests overlook.
+"""Draw mechanical mutants of the core and the member's logic at random, to find what the simulator overlooks.
 
-    python -m tests.mutations.mutants 7                           hunt draw 7 with seeds 0 to 39
-    python -m tests.mutations.mutants 7 12 31 --tests tests/raft  hunt two of its mutants with fast tests
+    python -m tests.mutations.mutants 7              hunt sample 7, or resume that hunt
+    python -m tests.mutations.mutants 7 --survivors  hunt its survivors again, with today's simulator
+    python -m tests.mutations.mutants 7 12 31        hunt two of its mutants again
 
-A mutant has a flipped comparison, a dropped statement or a dropped condition. Unlike a planted bug, it counts as caught
-by any failure, a crash or an endless run included. A draw depends on its seed and on the source.
+Each mutant gets seeds 0 to 39. Unlike a planted bug, it counts as caught by any failure, a crash or an endless run
+included. A sample depends on its seed and on the source, so it is saved in `samples/`, with the results.
 """
 
 import argparse
 import ast
-import copy
+import json
 import os
 import random
-import subprocess
 import sys
-import tempfile
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from tests.mutations.forks import run_module
-from tests.mutations.mutation import Mutation
-from tests.mutations.run import PYTEST, ROOT, apply, ask_hunter, first_failed
+from tests import logic
+from tests.mutations.operators import mutated, probed, sites
+from tests.mutations.run import ask_hunter
 
-SEEDS = list(range(40))
-TESTS_TIMEOUT_S = 900
-PAIRS = (ast.Lt, ast.GtE), (ast.Gt, ast.LtE), (ast.Eq, ast.NotEq), (ast.Is, ast.IsNot), (ast.In, ast.NotIn)
-FLIPPED = dict(PAIRS) | {second: first for first, second in PAIRS}
-DROPPABLE = ast.Assign, ast.AugAssign, ast.Break, ast.Continue, ast.Delete, ast.Expr, ast.Raise, ast.Return
-
-
-def _nodes(node, is_in_function=False):
-    """Yield the code of functions. Assertions are checks themselves, and formatted strings only word messages."""
-    if isinstance(node, ast.Assert | ast.JoinedStr):
-        return
-    if is_in_function:
-        yield node
-    for child in ast.iter_child_nodes(node):
-        yield from _nodes(child, is_in_function or isinstance(node, ast.FunctionDef))
+SEEDS = range(40)
+SAMPLES = Path(__file__).with_name("samples")
+SURVIVES = "survives"
+UNREACHED = "unreached"
+GONE = "gone"  # its code has been deleted or rewritten
+ENDLESS_FACTOR = 5  # times as long as without the mutant
+ENDLESS_MARGIN_S = 10
 
 
-def _replacements(node):
-    if isinstance(node, ast.Compare):
-        for index, operator in enumerate(node.ops):
-            flipped = copy.deepcopy(node)
-            flipped.ops[index] = FLIPPED[type(operator)]()
-            yield f"({ast.unparse(flipped)})"
-    elif isinstance(node, ast.BoolOp):
-        for dropped in node.values:
-            yield f"({ast.unparse(ast.BoolOp(node.op, [each for each in node.values if each is not dropped]))})"
-    elif isinstance(node, DROPPABLE) and not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
-        yield "pass"
+@dataclass
+class Mutant:
+    """A change of one file, and what became of it.
+
+    Attributes:
+        first: the seed that caught it and the broken promise, or why none did. Only this result is unbiased.
+        latest: the same for the last hunt, if there has been another.
+        equivalent: why nobody could observe the change, if so. This is written by whoever has read the code.
+    """
+
+    number: int
+    file: str
+    change: str
+    first: str = ""
+    latest: str = ""
+    equivalent: str = ""
+
+    @property
+    def outcome(self):
+        return self.latest or self.first
+
+    def note(self, outcome):
+        if self.first:
+            self.latest = outcome
+        else:
+            self.first = outcome
 
 
-def sites(source):
-    """Return every (node, replacement) of a module."""
-    return [(node, text) for node in _nodes(ast.parse(source)) for text in _replacements(node)]
+def _source(file):
+    return (logic.ROOT / file).read_text(encoding="utf-8")
 
 
-def mutant(file, source, node, text):
-    """Return the mutation that replaces a node."""
-    lines = source.encode().splitlines(keepends=True)  # columns count bytes
-    head = b"".join(lines[: node.lineno - 1]) + lines[node.lineno - 1][: node.col_offset]
-    tail = lines[node.end_lineno - 1][node.end_col_offset :] + b"".join(lines[node.end_lineno :])
-    name = f"{file}:{node.lineno}: {ast.unparse(node)} -> {text}"
-    return Mutation(name, ((file, source, head.decode() + text + tail.decode()),))
+def _changes(file):
+    return sites(ast.parse(_source(file))) if (logic.ROOT / file).exists() else {}
 
 
 def draw(seed, count):
     """Return mutants, of which each is equally likely."""
-    sources = {path.relative_to(ROOT).as_posix(): path.read_text() for path in sorted(ROOT.glob("raft/**/*.py"))}
-    population = [(file, source, *site) for file, source in sources.items() for site in sites(source)]
-    return [mutant(*each) for each in random.Random(seed).sample(population, count)]
+    population = [(file, change) for file in logic.files() for change in _changes(file)]
+    return [Mutant(number, *each) for number, each in enumerate(random.Random(seed).sample(population, count))]
 
 
-def by_seeds(seeds, mutation):
-    """Return how the first failing seed fails; "" if none does."""
-    return ask_hunter("first_failure", mutation.edits, seeds)
+def survey(mutants, family, seeds):
+    """Run the seeds without a mutant. Return, by number, the seeds that execute each one's code, quickest first.
+
+    Runs are deterministic, so no other seed can catch it. Each seed comes with its limit of CPU time.
+    """
+    edits = []
+    for file in {each.file for each in mutants}:
+        names = {each.number: each.change for each in mutants if each.file == file}
+        edits.append((file, _source(file), probed(_source(file), names)))
+    reaching = {each.number: [] for each in mutants}
+    for _, seed, seconds, numbers, failure in sorted(ask_hunter("survey", edits, family, list(seeds))):
+        if failure:
+            sys.exit(f"A {family} run fails without a mutant, so fix that first: {failure}")
+        for number in numbers:
+            reaching[number].append((seed, ENDLESS_FACTOR * seconds + ENDLESS_MARGIN_S))
+    return reaching
 
 
-def by_tests(paths, mutation):
-    """Return the first fast test that fails; "" if none does."""
-    with tempfile.TemporaryDirectory() as folder:
-        apply(mutation, Path(folder), shared=True)
-        try:
-            ran = run_module(folder, "pytest", [*PYTEST, "--tier=fast", *paths], TESTS_TIMEOUT_S)
-        except subprocess.TimeoutExpired:
-            return "the tests do not end"
-    return (first_failed(ran) or f"pytest exits with {ran.returncode}: {ran.stderr}") if ran.returncode else ""
+def hunt(mutant, limits):
+    """Return how the first of these seeds fails, or why none does."""
+    if not limits:
+        return UNREACHED
+    source = _source(mutant.file)
+    edits = [(mutant.file, source, mutated(source, mutant.change))]
+    return ask_hunter("first_failure", edits, logic.family_of(mutant.file), limits) or SURVIVES
 
 
-def main():
+def hunt_all(mutants, seeds, jobs):
+    """Yield each mutant with its result, as soon as that is known."""
+    families = {}
+    for mutant in mutants:
+        if mutant.change in _changes(mutant.file):
+            families.setdefault(logic.family_of(mutant.file), []).append(mutant)
+        else:
+            yield mutant, GONE
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        surveys = pool.map(lambda family: survey(families[family], family, seeds), families)
+        reaching = {number: limits for each in surveys for number, limits in each.items()}
+        hunts = {pool.submit(hunt, each, reaching[each.number]): each for each in mutants if each.number in reaching}
+        for done in as_completed(hunts):
+            yield hunts[done], done.result()
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def load(path):
+    return [Mutant(**json.loads(line)) for line in path.read_text().splitlines()]
+
+
+def save(path, sample):
+    lines = [json.dumps({key: value for key, value in asdict(each).items() if value != ""}) for each in sample]
+    path.parent.mkdir(exist_ok=True)
+    partial = path.with_suffix(".partial")
+    partial.write_text("".join(f"{line}\n" for line in lines))
+    partial.replace(path)
+
+
+def _is_catch(outcome):
+    return outcome.startswith("seed")
+
+
+def summary(sample):
+    hunted = [each for each in sample if each.first]
+    real = [each for each in hunted if _is_catch(each.outcome) or not each.equivalent]
+    present = [each for each in real if each.outcome != GONE]
+    return (
+        f"Hunted {len(hunted)} of {len(sample)}; equivalent: {len(hunted) - len(real)}. "
+        f"Caught at first: {sum(_is_catch(each.first) for each in real)} of {len(real)}. "
+        f"Caught by now: {sum(_is_catch(each.outcome) for each in present)} of {len(present)}."
+    )
+
+
+def main(arguments=None):
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("seed", type=int, help="the seed of the draw")
-    parser.add_argument("numbers", type=int, nargs="*", help="only these mutants of the draw")
-    parser.add_argument("--count", type=int, default=100, help="how many mutants to draw (default 100)")
-    parser.add_argument("--tests", nargs="+", metavar="PATH", help="run these fast tests instead of the seeds")
+    parser.add_argument("seed", type=int, help="the seed of the sample")
+    parser.add_argument("numbers", type=int, nargs="*", help="only these mutants")
+    parser.add_argument("--survivors", action="store_true", help="only those that are neither caught nor equivalent")
+    parser.add_argument("--count", type=int, default=300, help="the size of a new sample (default 300)")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="how many processes to run at once")
-    options = parser.parse_args()
-    hunt = partial(by_tests, options.tests) if options.tests else partial(by_seeds, SEEDS)
-    if failure := hunt(Mutation("none", ())):
-        sys.exit(f"The source fails without a mutant, so fix that first: {failure}")
-    drawn = enumerate(draw(options.seed, options.count))
-    chosen = {number: each for number, each in drawn if number in options.numbers or not options.numbers}
-    caught = 0
-    with ThreadPoolExecutor(options.jobs) as pool:
-        for number, failure in zip(chosen, pool.map(hunt, chosen.values()), strict=True):
-            caught += bool(failure)
-            print(f"{number:3} {chosen[number].name}\n      {failure[:140] or 'survives'}", flush=True)
-    print(f"Caught {caught} of {len(chosen)}.")
+    options = parser.parse_args(arguments)
+    path = SAMPLES / f"{options.seed}.jsonl"
+    sample = load(path) if path.exists() else draw(options.seed, options.count)
+    if options.numbers:
+        chosen = [each for each in sample if each.number in options.numbers]
+    elif options.survivors:
+        chosen = [each for each in sample if each.outcome in (SURVIVES, UNREACHED) and not each.equivalent]
+    else:
+        chosen = [each for each in sample if not each.first]
+    for mutant, result in hunt_all(chosen, SEEDS, options.jobs):
+        print(f"{mutant.number:3} {mutant.file}: {mutant.change}\n      {result[:200]}", flush=True)
+        mutant.note(result.partition(":")[0])
+        save(path, sample)
+    print(summary(sample))
 
 
 if __name__ == "__main__":

@@ -1,36 +1,50 @@
 """Mechanical mutants change one thing each, and the hunt tells survivors from the others."""
 
+import ast
+
 import pytest
 
-from tests.mutations.mutants import by_seeds, by_tests, draw, mutant, sites
-from tests.mutations.mutation import in_core
+from tests.mutations import mutants
+from tests.mutations.mutants import Mutant
+from tests.mutations.operators import mutated, probed, sites
 
-HEAD = 'LIMIT = 1\ndef check(size):\n    """Compare."""\n    assert size > 0\n    '
+HEAD = 'LIMIT = 2\ndef check(unit, size):\n    """Compare."""\n    assert size > 0\n    '
+SOURCE = HEAD + 'return unit.strip("µ") and size < LIMIT\n'
+CHANGES = list(sites(ast.parse(SOURCE)))
 
 
 def test_mutants_flip_a_comparison_or_drop_a_statement_or_a_condition():
-    source = HEAD + 'return "µs" and size < LIMIT\n'
+    lines = "pass", "return (size < LIMIT)", "return (unit.strip('µ'))", 'return unit.strip("µ") and (size >= LIMIT)'
 
-    mutated = [mutant("a.py", source, *site).edits[0][2] for site in sites(source)]
+    assert [mutated(SOURCE, change) for change in CHANGES] == [f"{HEAD}{line}\n" for line in lines]
 
-    lines = "pass", "return (size < LIMIT)", "return ('µs')", 'return "µs" and (size >= LIMIT)'
-    assert mutated == [f"{HEAD}{line}\n" for line in lines]
+
+def test_equal_statements_are_different_sites():
+    source = "class Log:\n    def flush(self):\n        sync()\n        sync()\n"
+
+    assert list(sites(ast.parse(source))) == ["Log.flush: sync() -> pass", "Log.flush: sync() -> pass #2"]
+
+
+@pytest.mark.parametrize(("unit", "result", "executed"), [("µ", "", {0, 1}), ("µs", True, {0, 1, 2, 3})])
+def test_probes_report_the_sites_that_are_executed(unit, result, executed):
+    hit = set()
+    module = {"__probe__": hit.add}
+    exec(probed(SOURCE, dict(enumerate(CHANGES))), module)
+
+    assert module["check"](unit, 1) == result
+    assert hit == executed
 
 
 @pytest.mark.long
-def test_draw_is_repeatable_and_compiles():
-    drawn = draw(1, 100)
+def test_hunt_resumes_and_keeps_first_results(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(mutants, "SAMPLES", tmp_path)
+    monkeypatch.setattr(mutants, "SEEDS", [5])
+    path = tmp_path / "1.jsonl"
+    harmful = "raft/quorum.py", "majority: return size // 2 + 1 -> pass"
+    mutants.save(path, [Mutant(0, *harmful, first="survives"), Mutant(1, "raft/quorum.py", "deleted: break -> pass")])
 
-    assert drawn == draw(1, 100) != draw(2, 100)
-    for ((file, _, after),) in (each.edits for each in drawn):
-        compile(after, file, "exec")
+    mutants.main(["1"])
+    assert [each.outcome for each in mutants.load(path)] == ["survives", "gone"]
 
-
-@pytest.mark.long
-@pytest.mark.parametrize(("after", "is_caught"), [("self.base_index]", True), ("1 - self.base_index]", False)])
-def test_only_a_mutant_that_changes_behaviour_is_caught(after, is_caught):
-    head = "return self._entries[index - "
-    mutation = in_core("index", "log", head + "self.base_index - 1]", head + after)
-
-    assert bool(by_seeds([0], mutation)) == is_caught
-    assert bool(by_tests(["tests/raft/test_log.py"], mutation)) == is_caught
+    mutants.main(["1", "--survivors"])
+    assert capsys.readouterr().out.endswith("Caught at first: 0 of 2. Caught by now: 1 of 1.\n")
