@@ -8,11 +8,9 @@ from __future__ import annotations
 import hashlib
 import marshal
 import sys
-import traceback
 from collections.abc import Callable
 from functools import cache
 from operator import attrgetter
-from pathlib import PurePath
 from typing import Any, NoReturn, cast
 
 from quorate.actors.supervision.leadership import Leadership
@@ -34,6 +32,7 @@ from quorate.transport_sim.checks.tenures import TenureChecker
 from quorate.transport_sim.traces.recording import Line, Recorder
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.cluster_setting import Setting
+from quorate.transport_sim.world.failures import as_violation
 from quorate.transport_sim.world.host import Host, World
 from quorate.transport_sim.world.loop import SimLoop
 from quorate.transport_sim.world.network import Network
@@ -239,9 +238,7 @@ class Cluster:
 
     def report_failure(self, id: str, error: Exception) -> NoReturn:
         """Report a node that stopped with an error; no simulated fault should crash a node this way."""
-        if isinstance(error, (InvariantError, AssertionError)):
-            raise error
-        raise InvariantError("failure", f"{id} stopped with {described(error)}", place_of(error))
+        raise as_violation(error, id)
 
     # Callbacks of the network and the hosts
 
@@ -307,21 +304,3 @@ def _getter(fields: tuple[str, ...]) -> Callable[[Any], object]:
     if "entries" in fields:
         return lambda message: (plain(message), *map(of_entry, message.entries))
     return (lambda message: (plain(message), repr(message.snapshot))) if "snapshot" in fields else plain
-
-
-def described(error: Exception) -> str:
-    """Format an exception as its message and source location."""
-    return f"{type(error).__name__}: {error} ({_location(error)})"
-
-
-def place_of(error: Exception) -> str:
-    """Return a key that identifies an error: its type and source location."""
-    return f"{type(error).__name__} at {_location(error)}"
-
-
-def _location(error: Exception) -> str:
-    """Return where an error was raised. The path starts at the package, so that a trace is the same on any computer."""
-    *_, (frame, line) = traceback.walk_tb(error.__traceback__)
-    package = frame.f_globals.get("__package__") or ""
-    path = PurePath(*package.split("."), PurePath(frame.f_code.co_filename).name)
-    return f"{path.as_posix()}:{line}"

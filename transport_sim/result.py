@@ -52,7 +52,8 @@ class Violation:
 
     Attributes:
         seed: the seed of the run.
-        invariant: the id of the promise in the contract, such as "C1", or the name of another check.
+        invariant: the id of the promise in the contract, such as "C1". If a user's own code is at fault, it is
+            "machine", "client", "invariant" or "at_end".
         message: what was observed, and when.
         node: the node on which it was observed, or None.
         place: for an error in the code, its type and where it was raised.

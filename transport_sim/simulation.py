@@ -8,7 +8,6 @@ acknowledged. A run is a pure function of its settings.
 from __future__ import annotations
 
 import gc
-import re
 from collections.abc import Callable, Collection, Generator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -46,6 +45,7 @@ from quorate.transport_sim.workloads.store import Oracle
 from quorate.transport_sim.workloads.workload import Workload, allowance_s
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import CommittedLost, InvariantError
+from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.initial_state import write_initial_state
 from quorate.transport_sim.world.network import NetworkConditions
@@ -55,7 +55,7 @@ from quorate.transport_sim.world.slicer import draw_slicing
 from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
-from .cluster import Cluster, described, place_of
+from .cluster import Cluster
 from .deploys import Deploys, draw_typed
 from .epilogue import Epilogue, diverge
 from .hash_seed_check import HashSeedCheck
@@ -74,7 +74,6 @@ if TYPE_CHECKING:
 __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 
 _YOUNG_OBJECTS = 200_000  # between garbage collections; most of what a run keeps lives until its end
-_PROMISE = re.compile("[A-Z][0-9]+")
 
 EMBEDDED_SHARE = 0.25  # share of our own runs on servers in which the members are embedded in programs
 USURPER_PAUSE_US = 20_000
@@ -483,19 +482,16 @@ class Simulation:
                 stopwatch.run(SIMULATOR, self._play)
             else:
                 self._meter.run(self._play)
-        except InvariantError as broken:
-            violation = self._violation(broken.invariant, broken.message, broken.node, broken.place, broken.__cause__)
         except Exception as error:
-            # The core's assertion messages begin with the contract id that they check.
-            promise, _, message = str(error).partition(": ")
-            if isinstance(error, AssertionError) and _PROMISE.fullmatch(promise):
-                violation = self._violation(promise, message)
-            else:
-                violation = self._violation("failure", f"failed with {described(error)}", place=place_of(error))
+            violation = self._violation(error)
         finally:
             MUTED.reset(muted)
-            self.close()
-        digest = self.cluster.final_digest()
+            try:
+                self.close()
+                digest = self.cluster.final_digest()
+            except Exception as error:
+                violation = violation or self._violation(error)
+                digest = ""
         if self.cluster.trace is not None:
             if violation is not None:
                 seen = {"promise": violation.invariant, "message": violation.message, "node": violation.node}
@@ -566,16 +562,12 @@ class Simulation:
             begin_us = int(self._seconds * 1_000_000 * version / (self._versions + 1))
             self.scheduler.after(begin_us, rolling.begin, self.hosts, True, timeout_us // 10, timeout_us)
 
-    def _violation(
-        self,
-        invariant: str,
-        message: str,
-        node: str | None = None,
-        place: str | None = None,
-        cause: BaseException | None = None,
-    ) -> Violation:
-        moment = f"{message} (at {self.scheduler.now_us / 1e6:.6f} s)"
-        return Violation(self.seed, invariant, moment, node, place, cause)
+    def _violation(self, error: Exception) -> Violation:
+        broken = as_violation(error)
+        if not self._user_test:
+            broken = without_user(broken)
+        message = f"{broken.message} (at {self.scheduler.now_us / 1e6:.6f} s)"
+        return Violation(self.seed, broken.invariant, message, broken.node, broken.place, broken.__cause__)
 
     def _role_changed(self, host: Host, role: str) -> None:
         self._injector.role_changed(host, role)

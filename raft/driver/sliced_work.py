@@ -36,7 +36,7 @@ class SlicedWork:
         Args:
             lock: the state lock, if the work changes the state. It is held for each slice, but not in between.
         """
-        assert not self.is_busy
+        assert not self.is_busy, "N11: two sliced jobs work on the state at once"
         self.is_busy = self._node.log.is_paused = True
         self._steps = self.slicer.steps(work)
         self._lock = lock

@@ -360,7 +360,7 @@ class SessionMachine:
             table.close(command.session)
         if command.kind in (STAMP, LIMITS, CLOSE, MACHINE, COMPARE, EXPECT):
             return Reply(APPLIED)
-        assert command.kind == PLAIN, command.kind
+        assert command.kind == PLAIN, "A3: a command of unknown kind"
         return Reply(APPLIED, self._machine.apply(command.payload))
 
     def _migrate(self, index: int) -> None:

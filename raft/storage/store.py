@@ -242,8 +242,8 @@ class Store:
 
     def _install(self, snapshot: "Snapshot") -> "Operations":
         writer, self.received = self.received, None
-        assert writer is not None and writer.snapshot == snapshot, "only a received snapshot can be installed"
-        assert writer.fits, "the installed snapshot is not what was sent"
+        assert writer is not None and writer.snapshot == snapshot, "N3: the snapshot to install was not received"
+        assert writer.fits, "N2: the installed snapshot is not what was sent"
         operations = writer.finish() + self._keep(writer)
         self._log.reset(snapshot.index, snapshot.term)
         return operations
@@ -290,7 +290,7 @@ class Store:
             operations += self._drop_received()
             self.received = Received(chunk.snapshot, chunk.fingerprint)
             operations += self.received.begin()
-        assert self.received is not None and self.received.size == chunk.offset, "a chunk is out of order"
+        assert self.received is not None and self.received.size == chunk.offset, "N2: a chunk is out of order"
         operations += self.received.add(chunk.data)
         return operations + self.received.complete() if chunk.last else operations
 

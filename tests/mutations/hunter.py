@@ -8,7 +8,6 @@ from __future__ import annotations
 import builtins
 import json
 import os
-import re
 import signal
 import sys
 import time
@@ -128,9 +127,9 @@ def hunt(edits, seeds, symptom=""):
             continue
         if violation is None or symptom not in violation.message:
             continue
-        # Only a promise, an assertion or a comparison of states (M16) counts. Any other error shows no check at work.
-        is_check = (violation.place or "").startswith(("AssertionError", "StateDiffers"))
-        if re.fullmatch("[A-Z][0-9]+|reports", violation.invariant) or is_check:
+        # A crash or a spin shows no check at work, unless the member stopped because it compared its state (M16).
+        is_crash = violation.invariant == "S9" or (violation.place and violation.invariant != "M16")
+        if not is_crash:
             return seed, violation.invariant, violation.message
         own_error = own_error or violation.message
     return None, "", own_error

@@ -275,9 +275,9 @@ def test_hanging_run_is_reported_and_the_soak_continues(tmp_path):
     assert told["seeds"] == 5
     assert told["events"] > 0
     for hang in told["violations"]:
-        assert (hang["promise"], hang["message"]) == ("hangs", "no answer within 1 s")
-        assert (hang["trace"], hang["note"]) == (None, "no trace: the run hung or its process died")
-        assert f"seed {hang['seed']} hangs" in ran.stderr
+        assert (hang["promise"], hang["message"]) == ("S9", "the run hangs: no answer within 1 s")
+        assert (hang["trace"], hang["note"]) == (None, "no trace: the run did not reach its end")
+        assert f"seed {hang['seed']} breaks S9" in ran.stderr
         assert json.loads((directory / f"seed-{hang['seed']}.json").read_text()) == hang
 
 

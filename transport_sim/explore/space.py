@@ -15,9 +15,9 @@ from dataclasses import dataclass, field, replace
 from itertools import combinations, permutations, product
 
 from quorate.raft.entries import NOOP, Entry
-from quorate.raft.errors import CommittedEntryConflict
 from quorate.raft.messages import Message
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.failures import as_violation
 
 from . import promises
 from .bounds import COUNTED, Bounds
@@ -191,7 +191,7 @@ class Space:
             turn = take_turn(member, self.ids, self._config, code, message)
             promises.check(turn)
         except Exception as error:
-            return Transition(changes_world=True, broken=as_broken(member.id, error))
+            return Transition(changes_world=True, broken=as_violation(error, member.id))
         node = turn.after.node
         if node is not None and node.term > self._last_term:
             return Transition()
@@ -255,20 +255,6 @@ def _inputs(member: Member) -> list[tuple[int, int]]:
     for kept in range(len(member.disk.pending) + 1):
         inputs.append((CRASH + kept, _CRASHES))
     return inputs
-
-
-def as_broken(id: str, error: Exception) -> InvariantError:
-    """Convert an error that stopped a member to a violation."""
-    if isinstance(error, InvariantError):
-        return error
-    if isinstance(error, CommittedEntryConflict):
-        return InvariantError("R1", f"{id} stops: {error}")
-    if isinstance(error, AssertionError):
-        # The core's assertion messages begin with the contract id that they check.
-        promise, colon, message = str(error).partition(": ")
-        if colon and len(promise) <= 3:
-            return InvariantError(promise, f"{id}: {message}")
-    return InvariantError("failure", f"{id} failed with {type(error).__name__}: {error}")
 
 
 # Hashes that depend neither on the order of the parts nor on the names of the members.

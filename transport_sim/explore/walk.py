@@ -31,7 +31,7 @@ class Violation:
     """A violated invariant.
 
     Attributes:
-        promise: the invariant's id in the contract, or "failure" if a node stopped.
+        promise: the invariant's id in the contract.
         path: a shortest path to the violation: the initial state's number, then the action numbers (see `world.py`).
     """
 

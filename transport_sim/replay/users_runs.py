@@ -11,7 +11,6 @@ from functools import partial
 from typing import Any, TypeVar
 
 from quorate.system import children
-from quorate.transport_sim.cluster import place_of
 from quorate.transport_sim.hash_seed_check import PLACE
 from quorate.transport_sim.hash_seeds.comparison import PROCESSES
 from quorate.transport_sim.result import Result
@@ -20,6 +19,7 @@ from quorate.transport_sim.traces.recording import Line
 from quorate.transport_sim.traces.story import story
 from quorate.transport_sim.user_test import UserTest
 from quorate.transport_sim.workers import NoAnswer, Worker, Workers
+from quorate.transport_sim.world.failures import place_of
 
 from .replaying import Recipe
 from .shrinking import FIRST_RUN_TIMEOUT_S, NothingToShrink, Shrunk, Trial, search

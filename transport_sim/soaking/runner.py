@@ -11,7 +11,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from quorate.raft.errors import PortableError
+from quorate.raft.errors import InvalidConfig, PortableError
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.histories.files import write_history
 from quorate.transport_sim.histories.operation import Operation
@@ -19,6 +19,8 @@ from quorate.transport_sim.result import COUNTED, Counters, Result, Violation
 from quorate.transport_sim.simulation import Simulation
 from quorate.transport_sim.traces.recording import Line, UnwritableTrace, check_writable, trace_file
 from quorate.transport_sim.workers import NoAnswer, Workers
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.failures import as_violation, without_user
 
 
 class UnwritableHistory(PortableError):
@@ -152,7 +154,16 @@ def result_of(seed: int, answer: tuple[Result, float] | NoAnswer) -> tuple[Resul
     """
     if not isinstance(answer, NoAnswer):
         return answer
-    return Result(seed, violation=Violation(seed, "hangs" if answer.hangs else "failure", answer.why)), 0.0
+    return without_outcome(seed, answer), 0.0
+
+
+def without_outcome(seed: int, reason: NoAnswer | Exception) -> Result:
+    """Return the result of a run that hung, whose process died, or that could not be constructed."""
+    if isinstance(reason, NoAnswer):
+        broken = InvariantError("S9", f"the run {'hangs' if reason.hangs else 'died'}: {reason.why}")
+    else:
+        broken = without_user(as_violation(reason))
+    return Result(seed, violation=Violation(seed, broken.invariant, broken.message, place=broken.place))
 
 
 def run_seed(task: tuple[int, Plan, Path | None, Path | None]) -> tuple[Result, float]:
@@ -174,7 +185,12 @@ def run_seed(task: tuple[int, Plan, Path | None, Path | None]) -> tuple[Result, 
         begin = time.process_time()
         meter = Meter() if plan.profile else None
         with nullcontext() if trace is None else trace_file(trace) as write:
-            simulation = plan.simulation(seed, write, meter)
+            try:
+                simulation = plan.simulation(seed, write, meter)
+            except InvalidConfig:
+                raise
+            except Exception as error:
+                return without_outcome(seed, error), 0.0
             result = simulation.run()
         busy_seconds = time.process_time() - begin
         if history is not None and simulation.workload is not None:

@@ -97,7 +97,7 @@ def _save_failure(result: Result, plan: Plan, journal: Journal, run_timeout_s: f
             answer = next(workers.answers([(result, plan, path)]))
         recording = _Recording(False, answer.why) if isinstance(answer, NoAnswer) else answer
     else:
-        recording = _Recording(False, "no trace: the run hung or its process died")
+        recording = _Recording(False, "no trace: the run did not reach its end")
     trace = path.name if recording.is_complete else None
     failure = Failure(result.violation, run_command(result.seed, plan), trace, recording.note)
     journal.save_failure(failure)

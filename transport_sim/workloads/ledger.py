@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.machine import addressed
 
 
@@ -30,6 +31,7 @@ class Ledger:
         return self.proposed[-1]
 
     def _acknowledge(self, command: bytes, position: object) -> None:
-        assert isinstance(position, int), f"S5: {command!r} got {position!r}, the result of another entry"
+        if not isinstance(position, int):
+            raise InvariantError("S5", f"{command!r} got {position!r}, the result of another entry")
         self.acknowledged.append((command, position))
         self.acknowledged_position = max(self.acknowledged_position, position)

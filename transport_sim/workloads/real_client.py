@@ -236,7 +236,8 @@ class RealClient(Ledger):
                 answer = await self._session.ask(payload, deadline)
             else:
                 reply = await self._requester.ask(partial(Propose, plain(payload)), deadline)
-                assert reply.outcome == APPLIED, f"C1: {command!r} got the reply {reply!r}"
+                if reply.outcome != APPLIED:
+                    raise InvariantError("C1", f"{command!r} got the reply {reply!r}")
                 answer = result_codec.decode(reply.value) if type(payload) is StoreBytes else reply.value
         except RaftError as error:
             self._failed(command, error)
@@ -302,7 +303,8 @@ class RealClient(Ledger):
         """Tell the store's model what a command or query means."""
         if self._oracle is not None and request not in self._oracle.meanings:
             meaning = meaning_of(bytes(request))
-            assert self._oracle.encode(meaning) == request, f"{request!r} was decoded wrongly, as {meaning}"
+            if self._oracle.encode(meaning) != request:
+                raise InvariantError("C6", f"{request!r} was decoded wrongly, as {meaning}")
 
 
 class _ClientLoop(SimLoop):

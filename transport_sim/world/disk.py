@@ -399,7 +399,8 @@ class SimDisk(Storage):
             self._drop_download()
         else:
             there = Download(chunk.snapshot, chunk.fingerprint, chunk.offset)
-            assert self.download == there, f"N2: the disk holds {self.download}, the chunk continues {there}"
+            if self.download != there:
+                raise InvariantError("N2", f"the disk holds {self.download}, but the chunk continues {there}")
         self._received += chunk.data
         self._keep_download(Download(chunk.snapshot, chunk.fingerprint, 0), len(self._received))
 

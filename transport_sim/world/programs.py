@@ -76,7 +76,8 @@ class InstalledReleases:
         try:
             Node(id, known, older, restored)
         except ProgramTooOld as error:
-            assert error.level == level
+            if error.level != level:
+                raise InvariantError("M10", f"{id} asks for feature level {error.level}, but needs {level}") from None
             return
         raise InvariantError(
             "M10", f"a release that is too old starts on the disk of {id}, which needs feature level {level}"

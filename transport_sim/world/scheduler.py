@@ -5,7 +5,12 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any
+
+from .checker_state import InvariantError
+
+MAX_ACTIONS_AT_ONCE = 100_000  # at one virtual instant, far more than any burst of requests needs
 
 
 class Scheduler:
@@ -41,21 +46,34 @@ class Scheduler:
         """Run all events up to and including `time_us`, then advance the clock to that time.
 
         `done` is called after every event, and stops the run by returning True. Returns whether `done` stopped the run.
+
+        Raises:
+            InvariantError: actions keep scheduling each other, and no time passes.
         """
         heap = self._heap
-        sequels = self._follow_ups
-        if sequels:  # scheduled between two runs
-            while sequels:
-                sequels.popleft()()
-            if done is not None and done():
-                return True
-        while heap and heap[0][0] <= time_us:
-            self.now_us, _, action, args = heapq.heappop(heap)
-            self.events += 1
-            action(*args)
-            while sequels:
-                sequels.popleft()()
-            if done is not None and done():
+        follow_ups = self._follow_ups
+        actions = 0  # since the clock last advanced
+        while follow_ups or (heap and heap[0][0] <= time_us):
+            action: Callable[..., object]
+            if follow_ups:
+                action = follow_ups.popleft()
+                action()
+            else:
+                due_us, _, action, args = heapq.heappop(heap)
+                if due_us != self.now_us:
+                    self.now_us = due_us
+                    actions = 0
+                self.events += 1
+                action(*args)
+            actions += 1
+            if actions > MAX_ACTIONS_AT_ONCE:
+                raise InvariantError("S9", f"the run spins: {actions:,} actions at once, the last in {_name(action)}")
+            if done is not None and not follow_ups and done():
                 return True
         self.now_us = max(self.now_us, time_us)
         return False
+
+
+def _name(action: object) -> str:
+    function = action.func if isinstance(action, partial) else action
+    return getattr(function, "__qualname__", type(function).__name__)

@@ -409,7 +409,7 @@ class Copy:
             level, *fields = self.unapplied[0]
             self._level = level
             entry = Entry(*fields)
-            assert entry.index == self.index + 1
+            assert entry.index == self.index + 1, "H9: a copy skips or repeats an entry"
             if entry.kind == COMMAND:
                 self._sessions.apply(entry)
             self.index = entry.index

@@ -15,7 +15,7 @@ from quorate.transport_sim.explore.clone import clone, field_names
 from quorate.transport_sim.explore.history import Elected, History
 from quorate.transport_sim.explore.member import Disk, Member, started
 from quorate.transport_sim.explore.partition import Visited, packed, unpacked
-from quorate.transport_sim.explore.space import Space, SymmetryHash, as_broken, initial_states
+from quorate.transport_sim.explore.space import Space, SymmetryHash, initial_states
 from quorate.transport_sim.explore.turn import DURABLE, Turn, take_turn
 from quorate.transport_sim.explore.world import Worlds
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -250,12 +250,6 @@ def test_committed_entry_that_is_not_durable_is_detected():
         together.check_commit((A, C), members)
     with pytest.raises(InvariantError, match="S8: n2 could be elected without the committed entry 2"):
         together.check_disks((A, C), members)
-
-
-def test_node_failure_is_reported_under_the_violated_invariant():
-    assert as_broken("n1", AssertionError("S7: too much")).invariant == "S7"
-    assert as_broken("n1", AssertionError("whatever")).invariant == "failure"
-    assert str(as_broken("n1", IndexError("out"))) == "failure: n1 failed with IndexError: out"
 
 
 # Pasts

@@ -116,11 +116,11 @@ def test_violation_is_recorded_just_before_the_end_event():
     simulation = Simulation(1, seconds=2, trace=lines.append)
     simulation.scheduler.at(500_000, lambda: 1 // 0)
     result = simulation.run()
-    assert result.violation.invariant == "failure"
+    assert result.violation.invariant == "S9"
     assert "ZeroDivisionError" in result.violation.message
     assert result.violation.place.startswith("ZeroDivisionError at ")
     assert [line["event"] for line in lines[-2:]] == ["violation", "end"]
-    assert lines[-2]["promise"] == "failure"
+    assert lines[-2]["promise"] == "S9"
     assert lines[-2]["message"] == result.violation.message
 
 
