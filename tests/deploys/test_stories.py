@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import QuorateError
-from tests.deploys.bank import ADDITIONS, BANK, HARMFUL, HARMLESS, compiled
+from tests.deploys.bank import ADDITIONS, BANK, DOUBLED, HARMFUL, HARMLESS, compiled
 from tests.deploys.scripted_bank import new_bank
 
 
@@ -151,3 +151,22 @@ def test_release_whose_replay_is_refused_serves_no_local_reads():
         for process in processes:
             with pytest.raises(QuorateError, match="has not caught up"):
                 process.replica()
+
+
+@pytest.mark.contract("T4", "T5")
+def test_refusal_names_the_edited_command_and_not_a_later_result_that_follows_from_it():
+    audit = "\n    @command\n    def audit(self) -> int:\n        return self.total\n"
+    with new_bank(3) as bank:
+        service = bank.service
+        bank.start(BANK + audit, *service.sites)
+        bank.call("deposit", 100)
+        bank.call("audit")
+        service.run(0.1)  # the followers note the results
+        bank.stop(crashes=True)
+
+        for site in service.sites.values():
+            site.release = compiled(DOUBLED + audit)
+        processes = [site.start().process for site in service.sites.values()]
+        service.expect("T5", lambda: [each for each in processes if "previous release" not in each.why_not_ready()])
+
+        assert all("the result of deposit" in each.why_not_ready() for each in processes)

@@ -81,6 +81,7 @@ def notes():
         replayed=((4, 1, 6),),
         accepts_loss=True,
         min_base_index=2,
+        contradicted_index=5,
     )
     report = reports.Report(code=NEW, label="v2", is_leaving=False, fence_index=7, at_fence=at_fence, switch=b"switch")
     flags = sorted(name for name, value in report._asdict().items() if value is False)

@@ -96,7 +96,8 @@ class ReleaseInForce:
             report their results for those entries, so nothing could check another replay of them.
         ran_index: the last entry at which other code has run, since the last restore.
         is_lost: whether a provisional state needs a transfer, because a check has failed or was not possible.
-        contradiction: the latest check that has failed.
+        contradiction: the earliest check that has failed. It names the cause, from which the others may merely follow.
+        contradicted_index: the entry of the latest, or 0.
         has_disagreed: whether one has failed while this class was not in force, even if a transfer has followed.
         digest: the one for the last `Mark`, if this replica has computed it.
         wants_digest: returns whether it should, given the index of a `Mark`.
@@ -108,6 +109,7 @@ class ReleaseInForce:
     is_authoritative: bool
     base_index: int
     contradiction: Contradiction | None
+    contradicted_index: int
 
     def __init__(self, own: Specification) -> None:
         self._own = own
@@ -180,7 +182,8 @@ class ReleaseInForce:
         """Record that the state is wrong as of an entry."""
         self._lose(index)
         self.has_disagreed = True
-        if self.contradiction is None or index > self.contradiction.at_index:
+        self.contradicted_index = max(self.contradicted_index, index)
+        if self.contradiction is None or index < self.contradiction.at_index:
             self.contradiction = Contradiction(index, what)
 
     def diverge(self, index: int, what: str) -> None:
@@ -204,6 +207,7 @@ class ReleaseInForce:
         self.min_base_index = 0
         self.is_lost = False
         self.contradiction = None
+        self.contradicted_index = 0
         self._unconfirmed = ""  # how the state differs from an adopted replay, which a later seal may still overrule
 
     # Entries

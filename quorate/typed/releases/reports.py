@@ -20,7 +20,7 @@ class AtFence(NamedTuple):
 
     Attributes:
         state, results: see `Digest`.
-        base_index, contradiction, has_disagreed, min_base_index: see `ReleaseInForce`.
+        base_index, contradiction, has_disagreed, min_base_index, contradicted_index: see `ReleaseInForce`.
         recorded, replayed: see `Evidence`.
         accepts_loss: whether its user has allowed a replay to contradict the records.
     """
@@ -34,6 +34,7 @@ class AtFence(NamedTuple):
     replayed: tuple[Outcome, ...]
     accepts_loss: bool
     min_base_index: int
+    contradicted_index: int
 
 
 class Report(NamedTuple):

@@ -397,6 +397,7 @@ class Rollout:
             replayed=latest(evidence.replayed),
             accepts_loss=self._guard.accepts_results,
             min_base_index=release.min_base_index,
+            contradicted_index=release.contradicted_index,
         )
         return report._replace(at_fence=at_fence)
 

@@ -362,14 +362,12 @@ class Switching:
         for id in [id for id, each in states.items() if each.base_index == base_index]:
             found = []
             for code, theirs in self._evidence.values():
-                if theirs.contradiction is not None and code == self.reports[id].code:
+                is_repeated = code == self.reports[id].code and base_index < theirs.contradicted_index
+                if theirs.contradiction is not None and (is_repeated or base_index < theirs.min_base_index):
                     found.append(Contradiction(*theirs.contradiction))
             for _, theirs in self._evidence.values():
-                found += contradictions(theirs.recorded, states[id].replayed)
-            found = [each for each in found if each.at_index > base_index]
-            for _, theirs in self._evidence.values():
-                if theirs.contradiction is not None and base_index < theirs.min_base_index:
-                    found.append(Contradiction(*theirs.contradiction))
+                differing = contradictions(theirs.recorded, states[id].replayed)
+                found += [each for each in differing if each.at_index > base_index]
             if not found or any(each.accepts_loss for each in states.values()):
                 return id
         error = ReplayDiffers(self._machine, *found[0])

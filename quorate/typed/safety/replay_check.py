@@ -314,7 +314,8 @@ class ReplayCheck(MachineWrapper):
             self._release.contradict(index, what)
             return
         if not self.accepts_results:
-            raise ReplayDiffers(self.typed.name, index, what, has_code_changed=self._has_code_changed)
+            cause = self._release.contradiction or (index, what)
+            raise ReplayDiffers(self.typed.name, *cause, has_code_changed=self._has_code_changed)
         if what not in self._contradicted:
             self._contradicted.add(what)
             logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self.typed.name)
