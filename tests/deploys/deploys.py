@@ -173,7 +173,8 @@ class Deploys(Workload):
             error = self._send(declared.older_form((), keywords, error), call, declared, design, waits)
         if error is not None:
             self.seen[type(error).__name__] += 1
-            assert len(self.designs) > 1, f"all members have the class, and yet: {error}"
+            if len(self.designs) == 1:
+                raise InvariantError("T4", f"all members have the class, and yet: {error}")
 
     def _send(self, request, call, declared, design, waits):
         """Propose a request; return the error if it is refused."""
@@ -234,7 +235,8 @@ class Deploys(Workload):
                         continue
                     self._switch_before(position)
                     result = by_id(design.columns, result) if call.command == "insert" else result
-                    assert result == self.model.apply(call), f"wrong answer to {command}"
+                    if result != (implied := self.model.apply(call)):
+                        raise InvariantError("T4", f"{command} returns {result}, but earlier answers imply {implied}")
         return error
 
     def _switch_before(self, position):
@@ -255,7 +257,8 @@ class Deploys(Workload):
         self.service.run(ALARM_MS / 1000 + self.service.timeout_s)
         self._wait(lambda: self._have_all_applied() and self.leader().machine.inner.due_ms() is None)
         for id in self.ids:
-            assert self._is_ready(id), self._why_not_ready(id)
+            if not self._is_ready(id):
+                raise InvariantError("T4", f"{id} is not ready after a deploy: {self._why_not_ready(id)}")
             self.model.check(self.design, self.host(id).machine.inner)
 
     # Deploys
@@ -295,25 +298,25 @@ class Deploys(Workload):
             self._stop(id, CLEAN)
         is_used = name == "rollback" and self.model.touched & (before.ids - edit.design.ids)
         is_quiet = stop in (CLEAN, RELOADED) and not is_busy
+        has_data = is_used or (name == "rename_alarm" and has_alarms) or edit.subject == "Colour"
         for error in self.refusals.values():
-            assert isinstance(error, SchemaDiffers | ReplayDiffers), error
+            if not isinstance(error, SchemaDiffers | ReplayDiffers):
+                raise InvariantError("T5", f"a deploy makes a replica diverge: {error}")
             # Entries from before the first schema are guarded by their results alone, and those name the command.
             is_early = self.is_old and isinstance(error, ReplayDiffers) and edit.kind != BEHAVIOUR
-            assert edit.subject in str(error) or (is_early and "the result of" in str(error)), error
-            assert edit.kind != SAFE or is_used or (name == "rollback" and self.unanswered), error
-            assert (
-                not is_quiet
-                or is_used
-                or edit.kind == UNDECLARED
-                or (name == "rename_alarm" and has_alarms)
-                or edit.subject == "Colour"
-            ), error
+            if not (edit.subject in str(error) or (is_early and "the result of" in str(error))):
+                raise InvariantError("T4", f"a refusal does not name {edit.subject}, which was edited: {error}")
+            if edit.kind == SAFE and not (is_used or (name == "rollback" and self.unanswered)):
+                raise InvariantError("T4", f"an edit that needs no declaration is refused: {error}")
+            if is_quiet and edit.kind != UNDECLARED and not has_data:
+                raise InvariantError("T5", f"a valid edit is refused after a clean stop: {error}")
         refused = self.refusals
         self.refusals = {}
         self._roll_out(Edit(DECLARED, before), CLEAN, False, False)
         # A member that has accepted a new method for its pending alarms has used it, and cannot go back.
         has_used = name == "rename_alarm" and refused.keys().isdisjoint(self.refusals)
-        assert has_used or not self.refusals, f"the previous release does not start: {self.refusals}"
+        if self.refusals and not has_used:
+            raise InvariantError("T4", f"the previous release does not start: {self.refusals}")
         return False
 
     def _has_alarms(self):
@@ -428,7 +431,8 @@ class Deploys(Workload):
         for id, value in hosts.items():
             self._start(id, design.compiled(HOST=StringIO(str(value)))["Ledger"])  # no fingerprint covers a file
         service.run(3 * PROMPT_S)  # the comparisons that follow a start are over
-        assert not self.refusals, self.refusals
+        if self.refusals:
+            raise InvariantError("T4", f"a new command is refused: {self.refusals}")
         leader = self.leader().id
         self._propose(self.ledger.new_command(service.sites["n1"].release._typed.calls["roll"].encode((), {})))
         service.run(PROMPT_S + (EVERY_MS / 1000 if subject == "the state" else 0))
@@ -436,15 +440,21 @@ class Deploys(Workload):
         # The majority's state must not replace the one that explains what the caller was told.
         is_outvoted = subject == "both" and has_majority and hosts[leader] == 1
         stopped = {id: "the field rung" in str(error) for id, error in self.refusals.items()}
-        assert stopped == ({leader: True} if is_outvoted else {}), self.refusals
+        if stopped != ({leader: True} if is_outvoted else {}):
+            raise InvariantError("M16", f"{subject} differs by {hosts}, {leader} leads, and {self.refusals} stop")
         running = hosts.keys() - stopped
-        added = {id: self.host(id).machine.inner.rung - self.model.rung for id in running}
+        added = {id: self.host(id).machine.inner.rung - self.model.rung for id in sorted(running)}
         unready = {id: "the field rung" in reason for id in running if (reason := self._why_not_ready(id))}
         if has_majority or subject == "the result":
-            assert (added, unready) == (dict.fromkeys(running, 0), {}), (added, unready)
+            expected = dict.fromkeys(running, 0), {}
         else:
-            assert (added, unready) == (hosts, dict.fromkeys(running - {leader}, True)), (added, unready)
+            expected = hosts, dict.fromkeys(running - {leader}, True)
+        if (added, unready) != expected:
+            raise InvariantError(
+                "M16", f"the replicas end with the errors {added}, and {sorted(unready)} are not ready"
+            )
         outcome = self._propose(self.ledger.new_command())
         self._run_until(lambda: outcome)
-        assert outcome == [None], outcome
+        if outcome != [None]:
+            raise InvariantError("M16", f"after a divergence, a write fails with {outcome[0]!r}")
         self.seen[f"divergence in {subject}, {'with' if has_majority else 'without'} a majority"] += 1

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from quorate.transport_sim.world.checker_state import InvariantError
+
 
 @dataclass(frozen=True)
 class Call:
@@ -43,11 +45,13 @@ class Model:
 
     def drop(self, design, is_declared):
         """Drop what a design lacks, now that every member has it. Unless that is declared, it must hold no data."""
-        assert set(self.colours) <= set(design.colours), "the data has a colour that the class lacks"
+        if not set(self.colours) <= set(design.colours):
+            raise InvariantError("T4", "the data has a colour that the class lacks")
         for id in self.parts.keys() - design.stored.keys():
             part = self.parts.pop(id)
             held = [owner.pop(id) for owner in (self.values, *self.rows) if id in owner]
-            assert is_declared or set(held) <= {part.default}, f"the data of {part.name} is lost"
+            if not (is_declared or set(held) <= {part.default}):
+                raise InvariantError("T4", f"the data of {part.name} is lost")
 
     def apply(self, call):
         """Apply a call that was not refused, and return its result."""
@@ -66,7 +70,8 @@ class Model:
             self.rows.append(columns | call.values)
             return call.values
         command = next((each for each in design.commands if each.id == call.command), None)
-        assert command is not None, "the code in force lacks a command that has succeeded"
+        if command is None:
+            raise InvariantError("T5", "the code in force lacks a command that has succeeded")
         amounts = {part.id: call.values.get(part.id, part.default) - part.zero for part in command.arguments}
         self.touched |= {command.id, *[id for id, amount in amounts.items() if amount]}
         for step in command.steps:
@@ -81,7 +86,8 @@ class Model:
         rows = [by_id(design.columns, row) for row in machine.rows]
         found = by_id(design.fields, machine), rows, [colour.name for colour in machine.colours], machine.rung
         implied = self.values, self.rows, self.colours, self.rung
-        assert found == implied, f"the state is {found}, but the answers imply {implied}"
+        if found != implied:
+            raise InvariantError("T4", f"the state is {found}, but the answers imply {implied}")
 
 
 def by_id(parts, owner):

@@ -73,5 +73,4 @@ def test_planted_bug_is_caught(bug):
 
     failure = first_find(lambda monkeypatch: monkeypatch.setattr(*BUGS[bug]), run, range(1000), record=bug)
 
-    place = failure.result.violation.place
-    assert place is None or place.startswith("AssertionError"), failure  # a check of the simulator, or the model
+    assert failure.result.violation.place is None, failure  # a check has failed, and not the planted code
