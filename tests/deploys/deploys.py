@@ -451,7 +451,7 @@ class Deploys(Workload):
             expected = hosts, dict.fromkeys(running - {leader}, True)
         if (added, unready) != expected:
             raise InvariantError(
-                "M16", f"the replicas end with the errors {added}, and {sorted(unready)} are not ready"
+                "M16", f"the replicas are off by {added}, and {sorted(unready)} are not ready"
             )
         outcome = self._propose(self.ledger.new_command())
         self._run_until(lambda: outcome)
