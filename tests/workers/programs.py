@@ -17,6 +17,7 @@ from quorate.transport_sim.workloads.workload import judge
 from quorate.transport_sim.world.checker_state import InvariantError
 
 PATIENT_S = 10.0
+LATE_S = 1.0  # by which a call may outlast its timeout
 TTL_S = 4.0
 
 
@@ -31,12 +32,12 @@ class Calls(Workload):
         self._equal_copies = set()
         self._sent = self._returned = 0  # the latter is the greatest position that any call has returned
         # By worker:
-        self._pending = Counter()
+        self._pending = {}
         self._least = Counter()
         self._last_read = {}
 
     def begin(self, worker):
-        self._pending[worker] = 0
+        self._pending[worker] = set()
         worker.loop.spawn(partial(self._call, worker))
         if worker.rng.happens(0.7):
             self._readers.add(worker)
@@ -56,7 +57,7 @@ class Calls(Workload):
 
     def why_not_done(self):
         for worker in self.service.workers:
-            if self._pending[worker]:
+            if self._pending.get(worker):
                 return f"a call of {worker} has not returned"
             if worker in self._readers and self._last_read.get(worker) != len(self._log):
                 return f"the local reads of {worker} lag"
@@ -81,22 +82,22 @@ class Calls(Workload):
             await worker.loop.sleep(worker.rng.long_tailed(0, 200_000 * len(self.service.workers)) / 1e6)
 
     def _start_calls(self, worker):
-        if worker.is_open and self._pending[worker] < 4 and worker.rng.acts("command"):
+        if worker.is_open and len(self._pending[worker]) < 4 and worker.rng.acts("command"):
             worker.process.core.start([self._new_call(worker) for _ in range(worker.rng.pick((1, 1, 3)))])
 
     def _new_call(self, worker):
         self._sent += 1
-        self._pending[worker] += 1
         timeout = worker.rng.pick((0.1, 1, PATIENT_S, PATIENT_S))
         is_read = worker.rng.happens(0.25)
         call = Call(worker.process.core, None if is_read else b"%d" % self._sent, timeout, is_read)
+        self._pending[worker].add(call)
         # Deferred, because a core turns an exception of its caller into an outcome.
         finish = partial(self._finish, worker, call, self._returned)
         call.finish = lambda *outcome: worker.loop.call_next(partial(finish, *outcome))
         return call
 
     def _finish(self, worker, call, returned, error, position):
-        self._pending[worker] -= 1
+        self._check_answer(worker, call)
         if error is not None:
             must_succeed = self.service.plan.is_gentle and worker.is_open and call.timeout == PATIENT_S
             if must_succeed or not isinstance(error, QuorateError):
@@ -114,6 +115,14 @@ class Calls(Workload):
             self._least[worker] = max(self._least[worker], position)
             if worker in self._readers:
                 worker.loop.spawn(partial(self._read_locally, worker))
+
+    def _check_answer(self, worker, call):
+        if call not in self._pending[worker]:
+            raise InvariantError("H3", f"a call of {worker} is answered twice")
+        self._pending[worker].remove(call)
+        took_s = self.service.now_s() - call.begun_s
+        if took_s > call.timeout + LATE_S and worker.thaws_s < call.begun_s:
+            raise InvariantError("H3", f"a call of {worker} with a timeout of {call.timeout} s takes {took_s:.1f} s")
 
     async def _poll(self, worker):
         while True:
@@ -262,15 +271,18 @@ class Leases(Workload):
             worker.loop.spawn(partial(self._put_at_end, worker, key))
             await anext(watch)
             self.service.seen["watches that fire"] += 1
-        except QuorateError:
+        except QuorateError as error:
             if self.service.plan.is_gentle and worker.is_open:
-                raise
+                raise InvariantError("H10", f"the lease or the watch of {worker} raises {error!r}") from error
         self._watching.discard(worker)
 
     async def _put_at_end(self, worker, key):
         while not self.service.is_ending:
             await worker.loop.sleep(0.2)
-        await worker.calls.put(key, b"", timeout=PATIENT_S)
+        try:
+            await worker.calls.put(key, b"", timeout=PATIENT_S)
+        except QuorateError as error:
+            raise InvariantError("H10", f"after the last fault, a call of {worker} raises {error!r}") from error
 
 
 class Increments(Workload):

@@ -16,6 +16,7 @@ from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.workers.audit import why_untrue
 from tests.workers.releases import Breaking, First, Retyped, Second, Third, rewriting
 
 TAKEOVER_STEPS = "lock", "listen", "connect", "welcome", "hello", "claim", "shut down", "release", "unlock"
@@ -177,12 +178,19 @@ class Workers(Workload):
         site.holder.log("has a disk failure")
         site.host.disk.fails = True
         service.cluster.leader().propose(plain(self._ledger.new_command()), lambda *_: None)  # for it to write
-        service.run(service.timeout_s)
+        spared = list(doomed)
+
+        def note_failures():
+            # After each event, since an outdated process recovers as soon as one with later code takes over (H11).
+            spared[:] = [each for each in spared if each.is_open]
+
         disk = site.host.disk
-        if disk.fails and not disk.has_failed:  # a follower that waits for a snapshot has had nothing to write
-            service.expect("H10", lambda: disk.fails and not disk.has_failed and "the member has written nothing")
-            service.run(service.timeout_s)
-        if service.buffer_bytes > 10_000 and (spared := [each for each in doomed if each.is_open]):
+        scheduler = service.scheduler
+        # A follower that waits for a snapshot has nothing to write for a while.
+        if not scheduler.run_until(scheduler.now_us + 30_000_000, lambda: disk.has_failed or not disk.fails):
+            raise InvariantError("H10", "after 30 s, the member has written nothing")
+        scheduler.run_until(scheduler.now_us + service.cluster.timeout_us, note_failures)
+        if service.buffer_bytes > 10_000 and spared:
             raise InvariantError("H10", f"the member has failed, but not in {spared}")
         for worker in doomed:
             if worker.is_alive:
@@ -241,6 +249,7 @@ class Workers(Workload):
     def finish(self):
         self.service.run(HEAD_START_S + self.service.timeout_s / 2)  # for a claim that is on its way
         self.service.settle()
+        self.service.expect("H9", partial(why_untrue, self.service))
         self._launches = [site.launches for site in self.service.deployed_sites]
 
     def check(self):

@@ -79,7 +79,7 @@ class SimPipe:
         self._buffer = bytearray()
         self._unpacker = msgpack.Unpacker(strict_map_key=False)
         self._is_open = False
-        self._is_closed = False
+        self.is_closed = False
         self._is_due = False
         worker.pipes.append(self)
 
@@ -97,7 +97,7 @@ class SimPipe:
         self._wake()
 
     def send(self, *messages: Message) -> None:
-        if self._worker.is_alive and not self._is_closed:
+        if self._worker.is_alive and not self.is_closed:
             self._worker.look()
             self._backlog += msgpack.packb(messages)
             self._write()
@@ -107,7 +107,7 @@ class SimPipe:
     def close(self) -> None:
         if self._backlog:
             self._worker.service.seen["backlogs lost"] += 1
-        self._is_closed = True
+        self.is_closed = True
         self._receiver = Receiver()
         self._backlog.clear()
         self.peer._wake()
@@ -115,7 +115,7 @@ class SimPipe:
     def _write(self) -> None:
         free_bytes = self._worker.service.buffer_bytes - len(self._buffer)
         self._buffer += self._backlog[:free_bytes]
-        del self._backlog[: None if self.peer._is_closed else free_bytes]
+        del self._backlog[: None if self.peer.is_closed else free_bytes]
         self.peer._wake()
 
     def _resume(self) -> None:
@@ -125,7 +125,7 @@ class SimPipe:
                 self._receiver.drained()
 
     def _wake(self) -> None:
-        if self._is_open and not (self._is_due or self._is_closed):
+        if self._is_open and not (self._is_due or self.is_closed):
             worker = self._worker
             self._is_due = True
             worker.loop.call_later(worker.rng.long_tailed(10, worker.service.pipe_us) / 1e6, self._read)
@@ -140,9 +140,9 @@ class SimPipe:
         self._unpacker.feed(data)
         for messages in self._unpacker:
             self._receiver.receive_all(messages)
-        if peer._is_closed and data:
+        if peer.is_closed and data:
             self._wake()
-        elif peer._is_closed:
+        elif peer.is_closed:
             receiver = self._receiver
             self.close()
             receiver.closed()

@@ -17,6 +17,7 @@ from quorate.member.sharing.protocol import Edition, Launcher, Pipe, Presence, R
 from quorate.raft.errors import QuorateError
 from quorate.raft.members.tenure import Tenure
 from quorate.runtime.member import MemberRuntime
+from quorate.runtime.settings import Settings
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
@@ -51,6 +52,7 @@ class Site:
         claims: by each `current_ms` of its nodes, how many commands the node had then.
         tenures: those of its nodes, by token.
         loses_disk: whether the next owner finds the directory empty, as under `sync="never"`.
+        worker_type: the class of the next worker.
     """
 
     def __init__(
@@ -83,6 +85,7 @@ class Site:
         self.claims: dict[int | None, int] = {}
         self.tenures: dict[int, Tenure] = {}
         self.loses_disk = False
+        self.worker_type = Worker
         host.repairs = False  # a worker whose member fails exits, and the workloads judge that
 
     @property
@@ -97,7 +100,7 @@ class Site:
     def start(self, *, is_guest: bool = False, reloader: Worker | None = None) -> Worker:
         """Start a worker. It has tried to run the member, or to attach to it, when this returns."""
         self.service.run(0.001)  # editions are ordered by the millisecond
-        worker = Worker(self, is_guest=is_guest, reloader=reloader)
+        worker = self.worker_type(self, is_guest=is_guest, reloader=reloader)
         self.started.append(worker)
         worker.start()
         self.service.run(0)
@@ -199,13 +202,16 @@ class Worker:
         machine = partial(service.releases.machine, site.host.id, make=self.release)
         settings = service.machines.settings(site.host, machine, **keywords | site.keywords)
         settings = replace(settings, is_guest=is_guest)
-        self.jobs = SimJobs(settings, self.loop)
-        ports = ProcessPorts(
+        self.ports = ProcessPorts(
             of_member=lambda _: service.machines.ports(site.host, self.loop, self.release),
             rendezvous=lambda _: self.rendezvous,
             at_exit=[],
         )
-        self.lifecycle = Lifecycle(settings, None, self.jobs, Changes(), lambda: None, ports)
+        self._create_member(settings)
+
+    def _create_member(self, settings: Settings) -> None:
+        self.jobs = SimJobs(settings, self.loop)
+        self.lifecycle = Lifecycle(settings, None, self.jobs, Changes(), lambda: None, self.ports)
 
     def __repr__(self) -> str:
         return self.name
@@ -249,6 +255,12 @@ class Worker:
         except QuorateError as error:
             self._fail(error)
             return
+        self.on_started()
+        self.jobs.begin()
+        self.loop.spawn(self._work)
+
+    def on_started(self) -> None:
+        """Follow the `Process` that the lifecycle has just created."""
         self.process = process = self.lifecycle.started()
         self.clock = process.launcher.clock
         if process.owner is not None:
@@ -256,8 +268,6 @@ class Worker:
         process.launcher = _WatchedLauncher(self, process.launcher)
         loop = cast(Loop, self.loop)  # it lacks only the descriptors
         self.calls = AsyncKeyValueCalls(Dispatcher(process.core, loop), loop)
-        self.jobs.begin()
-        self.loop.spawn(self._work)
 
     def kill(self) -> None:
         self.log("is killed")
@@ -287,11 +297,27 @@ class Worker:
             self.rendezvous.unlock()
         while self.pipes:
             self.pipes.pop().close()
-        self.jobs.stop_at_exit(0)  # cancelling the tasks runs their `finally`, which must not ask for a tenure
+        self._end_jobs()
         if self.lifecycle.process is not None:
             self.process.core.close()
             self.process.attachment.close_copy()
         self.loop.close()
+
+    def _end_jobs(self) -> None:
+        self.jobs.stop_at_exit(0)  # cancelling the tasks runs their `finally`, which must not ask for a tenure
+
+    def check_released(self) -> None:
+        """Check that a member that is over has left nothing for the kernel to clean up."""
+        kept = {
+            "the directory": self.site.holder is self,
+            "a pipe": not all(pipe.is_closed for pipe in self.pipes),
+            "an exit handler": self.ports.at_exit,
+            "a copy of the state": self.process.attachment.copy,
+            "a tenure": self.jobs.is_leader,
+        }
+        for what, is_kept in kept.items():
+            if is_kept:
+                raise InvariantError("H1", f"the member of {self} is over, but keeps {what}")
 
     def check_liveness(self) -> None:
         """Exit if its takeover was refused. It had started by then, so it only reports a `failure`."""
@@ -445,6 +471,7 @@ class SimRendezvous:
 
     def close(self) -> None:
         self.roster.withdraw()
+        self._worker.loop.call_next(self._worker.check_released)
         self._worker.loop.call_next(self._worker.on_over)
 
     def _check_may_own(self) -> None:
