@@ -51,39 +51,8 @@ versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and 
 record: $(VENV)/.test ## Bring up to date what tests remember, after a change of the core or the simulator
 	$(BIN)/python -m tests.record
 
-NIGHTLY_SEEDS ?= 1500
-FAULT_SECONDS ?= 600
-FAULT_SEED ?= $(shell date +%j)
-ONE_ELECTION := --nodes 3 --max-terms 1 --max-timeouts 1 --max-heartbeats 0 --max-crashes 0 --max-duplicates 0
-
-nightly: test-extended bench-memory ## Run test-extended, bench-memory and fresh seeds (NIGHTLY_SEEDS=20000 for a long night)
-	$(MAKE) test ARGS=--random-order
-	QUORATE_SEEDS=1000 $(BIN)/python -m pytest tests/transport_sim/test_many_seeds.py tests/typed/test_random_runs.py
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) deploys
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) releases
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) lives
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) replicas guests
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) visitors calls jobs leases
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers calls jobs leases
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers schedules
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers increments
-	$(BIN)/python -m tests.workloads 1000 $(NIGHTLY_SEEDS) workers queues
-	$(BIN)/python -m tests.workloads 1000 $$(($(NIGHTLY_SEEDS) / 10)) workers calls jobs leases schedules queues deploys lives
-	QUORATE_FUZZ_SECONDS=60 $(BIN)/python -m pytest tests/typed/test_examples_fuzzed.py
-	QUORATE_EXAMPLES=20 $(BIN)/python -m pytest tests/raft/test_state_machine.py
-	QUORATE_EXAMPLES=60 $(BIN)/python -m pytest tests/transport_sim/test_any_schedule.py
-	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 5
-	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 3
-	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --nodes 7 --seconds 5
-	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --climate hostile --seconds 5
-	$(BIN)/quorate sim run --first-seed 1000 --seeds $(NIGHTLY_SEEDS) --climate wan --seconds 5
-	$(BIN)/quorate sim explore --nodes 3 --max-states 5000000
-	$(BIN)/quorate sim explore $(ONE_ELECTION) --max-states 5000000
-	$(BIN)/quorate sim explore $(ONE_ELECTION) --max-commands 0 --past-terms 1
-	$(BIN)/python tests/mutations/run.py
-	QUORATE_FAULT_SECONDS=$(FAULT_SECONDS) QUORATE_FAULT_SEED=$(FAULT_SEED) $(BIN)/python -m pytest tests/faults
-	$(BIN)/python -m bench.failover --kills 40 --stops 20 --rolls 10
-	QUORATE_KILLS=200 QUORATE_ROT_EXAMPLES=20000 QUORATE_CRASH_SEED=1 $(BIN)/python -m pytest tests/storage
+nightly: $(VENV)/.test ## Run or resume the extended tier, fresh seeds and benchmarks (ARGS=--help)
+	$(BIN)/python -m tests.nightly $(if $(NIGHTLY_SEEDS),--seeds $(NIGHTLY_SEEDS)) $(ARGS)
 
 bench-memory: $(VENV)/.test ## Feed a cluster a million commands; fail if its memory grows
 	$(BIN)/python -m bench.memory

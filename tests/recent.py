@@ -7,6 +7,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 RECENT_S = 3 * 3600
+NO_CHANGES = "worktree"  # as a base, it leaves every test that depends on changes in the extended tier
 
 
 def committed_s():
@@ -21,6 +22,8 @@ def changed_files(base=""):
         or os.environ.get("QUORATE_BASE")
         or _git("rev-list", "-1", f"--before=@{committed_s() - RECENT_S}", "HEAD")
     )
+    if base == NO_CHANGES:
+        return []
     if not base:  # a shallow clone
         return _git("ls-files").splitlines()
     changed = _git("diff", "--name-only", "--no-renames", base, "--").splitlines()

@@ -69,7 +69,7 @@ SCENARIOS = (
     Scenario(6, ("upgrade",)),
     Scenario(6, ("lives", "workers")),
     Scenario(6, ("transport_sim",), keywords="test_scenarios or test_simulation or test_storage_faults"),
-    Scenario(4, ("cluster", "micropython", "packaging")),
+    Scenario(4, ("cluster", "micropython", "nightly", "packaging")),
     Scenario(4, ("actors", "cli", "machines", "member", "raft", "storage", "typed")),
 )
 

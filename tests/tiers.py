@@ -166,6 +166,7 @@ INPUTS = {
     "firmware/test_stack.py": BOARDS,
     "micro/test_flash.py::test_power_loss_at_any_flash_write": BOARDS,
     "micro/test_load.py": BOARDS,
+    "nightly/test_nightly.py::test_night_": ("setup.cfg",),
     "terraform/test_modules.py::test_checkov": ("ops/terraform/",),
     "terraform/test_modules.py::test_module_passes": ("ops/terraform/",),
     "upstream/test_limits.py": ("quorate/limits/", "quorate/client/store/", "raft/machines/"),

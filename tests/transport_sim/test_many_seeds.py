@@ -1,4 +1,4 @@
-"""Many 8-second runs of five nodes under all faults find no violation. `make nightly` runs a thousand."""
+"""Many 8-second runs of five nodes under all faults find no violation."""
 
 import cProfile
 import os

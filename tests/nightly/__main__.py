@@ -1,0 +1,89 @@
+"""Runs what CI has no time for. `make nightly ARGS=...` passes its arguments here.
+
+Until every step has passed, the same command resumes the night, and repeats only what has failed or not finished.
+After that, it begins a new night with fresh seeds.
+
+The exit code is 0 if the chosen steps have passed, 1 if one has failed, and 128 plus the signal after an interrupt.
+"""
+
+import argparse
+import json
+import random
+import shutil
+import signal
+import sys
+
+from quorate.system.files import try_lock
+from quorate.transport_sim.whole_file import replacing
+from tests.nightly.night import Night
+from tests.nightly.steps import steps
+from tests.recent import ROOT
+
+SEEDS = 5000
+
+
+def parse(names):
+    parser = argparse.ArgumentParser("nightly", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="STEP", help="run only these steps")
+    parser.add_argument("--list", action="store_true", help="show the steps and their outcomes, and run nothing")
+    parser.add_argument("--restart", action="store_true", help="discard the results so far, and begin a new night")
+    parser.add_argument("--seeds", type=int, help=f"the size of the sweep `mixed` (default {SEEDS})")
+    options = parser.parse_args()
+    if unknown := [name for name in options.names if name not in names]:
+        parser.error(f"there is no step {unknown[0]}; choose from {', '.join(names)}")
+    if options.seeds is not None and options.seeds < 1:
+        parser.error("--seeds must be at least 1")
+    return options
+
+
+def resume_or_begin(folder, steps, options):
+    """Return the steps of the unfinished night, or else those of a new one."""
+    path = folder / "seeds.json"
+    if path.exists() and not options.restart:
+        seed, count = json.loads(path.read_text())
+        if Night(folder).pending(steps(seed, count)):
+            if options.seeds not in (None, count):
+                sys.exit(f"The unfinished night has {count} seeds. Resume it with that number, or pass --restart.")
+            print(f"Resuming the night of seed {seed}.")
+            return steps(seed, count)
+    path.unlink(missing_ok=True)  # first, so that a kill leaves no half of a night to resume
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    seed = random.randrange(10**6, 10**9)
+    count = options.seeds or SEEDS
+    with replacing(path) as file:
+        json.dump([seed, count], file)
+    print(f"Beginning a night with seed {seed}.")
+    return steps(seed, count)
+
+
+def main(folder, steps):
+    usual = steps(0, SEEDS)
+    options = parse([step.name for step in usual])
+    if options.list:
+        print(*Night(folder).summary(usual), sep="\n")
+        return 0
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it, and so would the steps
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
+    folder.parent.mkdir(exist_ok=True)
+    with folder.with_suffix(".lock").open("w") as lock:
+        if not try_lock(lock.fileno()):
+            sys.exit(f"A night or one of its steps is still running. Wait, or stop the process that holds {lock.name}.")
+        planned = resume_or_begin(folder, steps, options)
+        chosen = [step for step in planned if step.name in options.names or not options.names]
+        night = Night(folder, [lock.fileno()])
+        try:
+            night.run(chosen)
+        except KeyboardInterrupt:
+            return 128 + signal.SIGINT
+        finally:
+            print("", *night.summary(planned), sep="\n")
+            left = len(night.pending(planned))
+            print(
+                f"Steps left: {left} of {len(planned)}. `make nightly` resumes." if left else "All steps have passed."
+            )
+        return 1 if night.pending(chosen) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(ROOT / "build" / "nightly", steps))
