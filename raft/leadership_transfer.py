@@ -158,8 +158,8 @@ class Transfers:
         """Transfer leadership to a caught-up member of higher priority, backing off after each attempt (E12).
 
         A leader with a full disk transfers leadership to any member with space (D2), and after a failure tries the next
-        member immediately. A member that took longer than an election timeout to store its last entries is skipped,
-        because its slow disk would soon force it to step down.
+        member immediately. A member that took over half an election timeout to store an entry is skipped: it could not
+        store both the last entries and its vote before this leader resumes, and would then depose it in vain.
         """
         leader = self._leader
         node = leader.node
@@ -177,7 +177,7 @@ class Transfers:
         if progress.match_index < node.log.commit_index:
             return
         node.back_off.attempted(now)
-        if progress.standstill_ms > node.config.election_timeout_ms and not node.disk_space.is_full:
+        if 2 * progress.standstill_ms > node.config.election_timeout_ms and not node.disk_space.is_full:
             leader.append(NOOP, b"", now)  # lets the next attempt measure whether its disk is fast again
             return
         self.begin(0, target, now)

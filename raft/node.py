@@ -395,6 +395,9 @@ class Node:
             self.drop(reason, message.sender)
             return False
         leader = message.sender if isinstance(message, (Append, Heartbeat, SnapshotChunk)) else None
+        if leader is None and self.role.leader is not None:
+            # This log may be longer than the candidate's. With slow disks, the two would keep deposing each other.
+            self.eligibility.wait_for_rival(now)
         self.become_follower(message.term, leader, now)
         return True
 

@@ -53,7 +53,7 @@ class Progress:
         advanced_ms: when the follower last made progress (a higher match index or new snapshot bytes), or was last
             fully caught up.
         heard_since_ms: when the follower last became reachable again, by the leader's clock.
-        standstill_ms: how long the follower took to acknowledge its latest entries, excluding time when it was
+        standstill_ms: how long the follower took to acknowledge a recent entry, excluding time when it was
             unreachable.
         snapshot: the snapshot being sent, or None.
         snapshot_offset: how many bytes of that snapshot the follower has received.
@@ -72,6 +72,8 @@ class Progress:
         "_probe_is_repeat",
         "_probe_repeats",
         "_probe_sent_ms",
+        "_sent_index",
+        "_timed",
         "advanced_ms",
         "echoed_round",
         "feature_level",
@@ -121,6 +123,8 @@ class Progress:
         self._probe_sent_ms: "int | None" = None  # when the one outstanding probe, or chunk, was last sent
         self._probe_is_repeat = False  # whether it was resent, so that its reply cannot measure latency
         self._probe_repeats = 0  # retransmissions since the last latency sample
+        self._sent_index = 0  # the highest index ever sent
+        self._timed: "tuple[int, int] | None" = None  # the entry that will set `standstill_ms`: (index, first sent at)
         self._latency_ms = 0  # recent reply latency: a slowly decaying maximum
         self._flights: "list[tuple[int, int, int]]" = []  # in-flight appends: (last index, bytes, sent at)
         self._flying_bytes = 0
@@ -144,6 +148,9 @@ class Progress:
         if commit > self.sent_commit:
             self.sent_commit_round = leader_round
         self.sent_commit = commit
+        if last_index > self._sent_index:
+            self._sent_index = last_index
+            self._timed = self._timed or (last_index, now)
         if self.state == PROBE:
             self._probe_sent_ms = now
         elif last_index >= self.next_index:
@@ -165,12 +172,14 @@ class Progress:
             landed += 1
         if landed:
             self._flights = self._flights[landed:]
+        if self._timed and match_index >= self._timed[0]:
+            self.standstill_ms = now - max(self._timed[1], self.heard_since_ms)
+            self._timed = None
         rose = match_index > self.match_index
         if rose:
             self.match_index = match_index
             self.matched_round = leader_round
             self.next_index = max(self.next_index, match_index + 1)
-            self.standstill_ms = now - max(self.advanced_ms, self.heard_since_ms)
             self.advanced_ms = now
             self.no_room = False
         # A late reply from before this leader returned to probing does not show where to continue.

@@ -79,7 +79,11 @@ class Eligibility:
         """
         if term > self._rival_term and self.slowest_write_ms:
             self._rival_term = term
-            self._rival_until_ms = now + 2 * self.slowest_write_ms
+            self.wait_for_rival(now)
+
+    def wait_for_rival(self, now: int) -> None:
+        """Delay this node's campaign while the votes for another candidate are being written."""
+        self._rival_until_ms = now + 2 * self.slowest_write_ms
 
     @property
     def slowest_write_ms(self) -> int:

@@ -450,9 +450,7 @@ class Deploys(Workload):
         else:
             expected = hosts, dict.fromkeys(running - {leader}, True)
         if (added, unready) != expected:
-            raise InvariantError(
-                "M16", f"the replicas are off by {added}, and {sorted(unready)} are not ready"
-            )
+            raise InvariantError("M16", f"the replicas are off by {added}, and {sorted(unready)} are not ready")
         outcome = self._propose(self.ledger.new_command())
         self._run_until(lambda: outcome)
         if outcome != [None]:

@@ -107,7 +107,7 @@ PROGRESS = (
             ),
             (
                 "raft/leadership_transfer.py",
-                "progress.standstill_ms > node.config.election_timeout_ms",
+                "2 * progress.standstill_ms > node.config.election_timeout_ms",
                 "False",
             ),
         ),

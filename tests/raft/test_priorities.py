@@ -3,6 +3,7 @@
 import pytest
 
 from quorate.raft.messages import HeartbeatEcho, PreVoteReply, PreVoteRequest, TimeoutNow, VoteReply, VoteRequest
+from quorate.raft.progress import Progress
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 
@@ -116,7 +117,7 @@ def test_leader_does_not_transfer_to_a_lagging_member():
     assert told(member) == []
     member.propose(b"y")  # is not refused: nothing was begun
     member.acknowledge("bc")
-    beat(member, ELECTION_TIMEOUT_MS)
+    beat(member, ELECTION_TIMEOUT_MS // 2)
 
     # Its disk may be slow. A no-op shows.
     assert (told(member), member.node.log.last_index) == ([], 5)
@@ -213,3 +214,13 @@ def test_cluster_elects_a_leader_promptly_while_the_preferred_member_is_down():
 
     assert cluster.leader == "c"
     assert only(TimeoutNow, [(to, message) for _, to, message in cluster.sent]) != []
+
+
+@pytest.mark.contract("E12")
+def test_frequent_acknowledgements_do_not_hide_a_slow_disk():
+    progress = Progress(1, 0)
+    for index in range(1, 30):
+        progress.sent(index, 1, 0, 100 * index, 1)
+        progress.accepted(max(index - 9, 0), 100 * index, 1)
+
+    assert progress.standstill_ms == 900

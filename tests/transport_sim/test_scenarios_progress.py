@@ -5,7 +5,7 @@ The simulator checks progress continuously. These tests set up the conditions an
 
 import pytest
 
-from quorate.raft.messages import AppendAccepted, VoteReply
+from quorate.raft.messages import Append, AppendAccepted, VoteReply
 from quorate.transport_sim.checks.liveness import STEPS
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
@@ -153,3 +153,42 @@ def test_followers_wait_while_late_heartbeats_from_a_dead_leader_still_arrive():
         assert cluster.leader() is None, "the heartbeats arrive too early to keep anybody waiting"
 
         cluster.run_until(lambda: cluster.leader() not in (None, leader))
+
+
+@pytest.mark.contract("E7", "P1")
+def test_deposed_leader_lets_its_rival_collect_slow_votes():
+    """Its log is the longest, so it could depose the winner in turn, whose log would then be the longest, and so on."""
+    with Scenario(3, witnesses=["n2"]) as cluster:
+        timeout_ms = cluster.election_timeout_ms
+        cluster.elect("n1")
+        for host in cluster.hosts:
+            cluster.slow_disk(host.id, 3 * timeout_ms)
+        cluster.expect_success(cluster.propose())
+        cluster.run(4 * timeout_ms)
+        term = cluster.node("n1").term
+        cluster.expect_settled(cluster.transfer("n3"))  # it times out while n3 writes its vote
+        cluster.drop(Append, sender="n1")
+        cluster.propose()
+
+        cluster.run(12 * timeout_ms)
+
+        assert (cluster.leader(), cluster.node("n3").term) == ("n3", term + 1)
+
+
+@pytest.mark.contract("E12", "P2")
+def test_preferred_member_that_is_too_slow_to_take_over_does_not_depose_the_leader():
+    with Scenario(3, priorities={"n1": 5}) as cluster:
+        timeout_ms = cluster.election_timeout_ms
+        cluster.elect("n1")
+        cluster.crash("n1")
+        leader = cluster.elect()
+        term = cluster.node(leader).term
+        for host in cluster.hosts:
+            cluster.slow_disk(host.id, 0.7 * timeout_ms)
+        cluster.restart("n1")
+
+        for _ in range(60):
+            cluster.propose(leader)
+            cluster.run(timeout_ms / 5)
+
+        assert cluster.node(leader).leads(term)

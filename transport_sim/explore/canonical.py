@@ -81,6 +81,8 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "advanced_ms",  # only for diagnostics and witnesses
             "heard_since_ms",  # all priorities are equal
             "standstill_ms",
+            "_sent_index",
+            "_timed",
             "restored_ms",  # nothing is restored
             "_echoes_since",
             "promised_until_ms",  # leases are off
