@@ -23,7 +23,7 @@ MEMBER = (
     "quorate/typed/releases/*.py",
 )
 # The parts of the core that serve only the programs of a service.
-CORE_OF_SERVICES = ("raft/driver/shared_snapshots.py", "raft/machines/kv_queue*.py")
+CORE_OF_SERVICES = ("raft/driver/shared_snapshots.py",)
 
 
 def files(patterns=CORE + MEMBER):

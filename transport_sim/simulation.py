@@ -18,6 +18,7 @@ from quorate.raft.driver.requests import LEASE
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.reads import GRACE_TIMEOUTS
 from quorate.system import shells
+from quorate.transport_sim.bursts.rotation import run_bursts
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.checks.session_tables import SessionTables
@@ -549,8 +550,9 @@ class Simulation:
             aftermath = Aftermath(self.cluster)
             self._end_faults()
             aftermath.check()
-            return
-        if self._hash_seeds is not None:
+        if not self._user_test and self._kinds == KINDS:
+            run_bursts(self.seed, self._seconds)
+        if self._hash_seeds is not None and self._lost is None:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)
 
     def _begin_upgrades(self) -> None:

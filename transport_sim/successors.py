@@ -155,7 +155,7 @@ def check_second_restore(first: Cluster, backup: Snapshot, content: bytes, hosts
     issued = [host.machine.store.last_numbers for host in hosts if host.starts]
     original = _factory(first)()
     _loaded(original, [content])
-    state = list(original.store._store.snapshot())
+    state = list(original.store.store.snapshot())
     new, _ = _new_cluster(first, first.rng.fork("second restore"), backup, ["n1"])
     keys = len(original.store.expected.items)
     # The machine, whether the operator names it, and whether the store was used before the backup.

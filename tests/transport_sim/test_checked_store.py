@@ -8,7 +8,7 @@ import pytest
 
 from quorate import Simulation
 from quorate.raft.machines import kv, kv_history
-from quorate.transport_sim.workloads import store, store_model, workload
+from quorate.transport_sim.workloads import queue_model, store, store_model, workload
 from quorate.transport_sim.world.rng import RandomSource
 from tests.support.seeds import first_run
 
@@ -20,11 +20,13 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
     monkeypatch.setattr(store, "HOSTILE_SHARE", 1.0)
     monkeypatch.setattr(store, "CACHE_SHARE", 1.0)
     monkeypatch.setattr(workload, "QUOTA_SHARE", 1.0)
+    # Only bursts send the queues' queries, and only small stores get their commands.
+    unused = {"queue-count", "queue-wait", *(() if small_share else queue_model.COMMANDS)}
 
     def uses_everything(simulation):
         oracle = simulation.workload._oracle
         return (
-            {command[0] for command in oracle.meanings.values()} == set(store._ENCODERS)
+            {command[0] for command in oracle.meanings.values()} == set(store._ENCODERS) - unused
             and any(lease.is_implicit for state in oracle.states for lease in state.leases.values())
             and any(0 < state.quota < state.used_bytes for state in oracle.states)
             and oracle.states[-1].evictions > 3
@@ -58,8 +60,10 @@ def test_replica_restored_from_a_backup_advances_counters_and_keeps_leases():
     assert new.apply(oracle.encode(("grant", 100))).value == (1002, 100)
 
 
-def test_model_does_not_import_the_product():
-    nodes = ast.walk(ast.parse(Path(store_model.__file__).read_text(encoding="utf-8")))
-    imported = {ast.unparse(node).split()[1] for node in nodes if isinstance(node, (ast.Import, ast.ImportFrom))}
+@pytest.mark.parametrize("model", [store_model, queue_model])
+def test_model_does_not_import_the_product(model):
+    nodes = ast.walk(ast.parse(Path(model.__file__).read_text(encoding="utf-8")))
+    imports = {ast.unparse(node) for node in nodes if isinstance(node, (ast.Import, ast.ImportFrom))}
+    imported = {line.split()[1] for line in imports - {"from . import queue_model"}}
 
     assert {name.partition(".")[0] for name in imported} <= sys.stdlib_module_names

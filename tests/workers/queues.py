@@ -54,7 +54,8 @@ def keys_under(host, path):
 
 def changes_after(store, job):
     """Return the revision, key and value of each change to a job's keys since this claim."""
-    assert store.history.first <= job.token
+    if store.history.first > job.token:
+        raise InvariantError("C7", f"a short run has compacted the changes since the claim of {job}")
     changes = store.history.matching(PREFIX, True, job.token + 1)
     return [(revision, key, value) for revision, key, value, *_ in changes if job.id.encode() in key]
 

@@ -14,13 +14,16 @@ from typing import Any, NamedTuple
 from quorate.raft.entries import Entry
 from quorate.raft.features import RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines import result_codec
-from quorate.raft.machines.revocations import REINSTATE, REVOCATION_LEVEL, REVOKE
+from quorate.raft.machines.revocations import LIST, MAX_REVOKED, REINSTATE, REVOCATION_LEVEL, REVOKE
 from quorate.raft.machines.session_commands import (
     CLOCK,
     CLOSE,
     CLOSING_LEVEL,
+    COMPARE,
+    EXPECT,
     LIMITS,
     MACHINE,
+    MACHINE_LEVEL,
     OPEN,
     PLAIN,
     QUOTA,
@@ -35,10 +38,22 @@ from quorate.raft.machines.session_commands import (
     Command,
     decode,
 )
-from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionLimits
+from quorate.raft.machines.session_table import NARROWED, NOT_KEPT, REPLY_OVERHEAD_BYTES, SessionLimits
 from quorate.transport_sim.world.machine import Machine
 from quorate.transport_sim.world.reference import ReferenceMachine
 
+Answer = tuple[str, Any]
+"""The outcome and the value of a reply. The model does not say why an entry is invalid."""
+
+_INVALID = "invalid", None
+_FIRST_LEVELS = {
+    LIMITS: CLOSING_LEVEL,
+    OPEN: CLOSING_LEVEL,
+    COMPARE: MACHINE_LEVEL,
+    EXPECT: MACHINE_LEVEL,
+    STORE: STORE_LEVEL,
+    STORE_SESSION: STORE_LEVEL,
+}
 _TOKEN_NAME = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 
 
@@ -54,7 +69,7 @@ class _Client:
     def __init__(self, used_ms: int) -> None:
         self.used_ms = used_ms
         self.lowest = 1
-        self.applied: set[int] = set()  # sequence numbers from `lowest` on
+        self.applied: dict[int, Answer] = {}  # by sequence number, from `lowest` on
         self.kept: dict[int, int] = {}  # sequence number -> bytes charged for its cached reply
 
     @property
@@ -69,7 +84,8 @@ class SessionModel:
     commands that the nodes must have applied, in order.
     """
 
-    def __init__(self, limits: SessionLimits, machine: Machine | None = None) -> None:
+    def __init__(self, limits: SessionLimits, machine: Machine | None = None, max_revoked: int = MAX_REVOKED) -> None:
+        self._max_revoked = max_revoked
         self._machine = Machine() if machine is None else machine
         if hasattr(self._machine, "use_version"):
             self._machine.use_version(self._machine.oldest)
@@ -91,16 +107,17 @@ class SessionModel:
         if skip is not None:
             skip(count, floor)
 
-    def read(self, entry: Entry, feature_level: int = CLOSING_LEVEL) -> None:
-        """Apply the next command in the log to the model; `feature_level` is the level at this entry."""
-        self._read(entry, feature_level)
+    def read(self, entry: Entry, feature_level: int = CLOSING_LEVEL, is_skipped: bool = False) -> Answer:
+        """Apply the next command in the log at its feature level, and return the reply of an untyped machine."""
+        answer = self._read(entry, feature_level, is_skipped)
         before, sessions = self._history[-1].sessions, {}
         for id, client in self._clients.items():
             state = client.used_ms, client.lowest, set(client.kept)
             sessions[id] = before[id] if before.get(id) == state else state  # shared, to save memory
         self._history.append(Expected(entry.index, sessions, self._revoked))
+        return answer
 
-    def _read(self, entry: Entry, feature_level: int) -> None:
+    def _read(self, entry: Entry, feature_level: int, is_skipped: bool) -> Answer:
         latest_ms = entry.stamp_ms - self._limits.timeout_ms
         self._clients = {id: client for id, client in self._clients.items() if client.used_ms >= latest_ms}
         typed, kind = self._machine.typed, int.from_bytes(entry.data[:1])
@@ -109,11 +126,13 @@ class SessionModel:
             self._machine.begin_entry(entry.index, feature_level, is_release)
             if is_release:
                 self._machine.change_release((entry.data[1:], entry.index))
-                return
+                return "applied", None
             if kind == CLOCK:
                 self._machine.typed.change("set_clock", (entry.data[1:], entry.stamp_ms))
         elif feature_level != self._level and hasattr(self._machine, "__quorate_level__"):
             self._machine.__quorate_level__(feature_level)
+        if self._machine.side is not None and self._level < feature_level and feature_level > STORE_LEVEL:
+            self._machine.side.__quorate_level__(feature_level)  # it decides how many leases expire at once
         self._level = feature_level
         pass_time = getattr(self._machine, "pass_time", None)
         if pass_time is not None:
@@ -125,62 +144,86 @@ class SessionModel:
             typed.change("change_schema", entry.data[1:])
         if typed is not None and kind == QUOTA and feature_level >= RELEASE_LEVEL:
             typed.change("change_quota", entry.data[1:])
-        if kind == TOKENS and feature_level >= REVOCATION_LEVEL and _TOKEN_NAME.fullmatch(entry.data[2:]):
-            if entry.data[1:2] == REVOKE:
-                self._revoked |= {entry.data[2:].decode()}
-            elif entry.data[1:2] == REINSTATE:
-                self._revoked -= {entry.data[2:].decode()}
+        if is_skipped:
+            if kind in (SESSION, STORE_SESSION):
+                self._clients.pop(decode(entry.data).session, None)
+            return _INVALID
+        if kind == TOKENS and feature_level >= REVOCATION_LEVEL:
+            return self._read_token_command(entry.data[1:2], entry.data[2:])
         try:
             command = decode(entry.data)
             limits = SessionLimits.decode(command.payload) if command.kind == LIMITS else self._limits
         except ValueError:
-            return
-        if command.kind in (STORE, STORE_SESSION):
-            if feature_level < STORE_LEVEL or self._machine.side is None:
-                return
+            return _INVALID
+        if feature_level < _FIRST_LEVELS.get(kind, 0):
+            return _INVALID
+        if kind in (STORE, STORE_SESSION):
+            if self._machine.side is None:
+                return _INVALID
             self._machine.side.__quorate_level__(feature_level)
-        if command.kind in (PLAIN, STORE):
-            self._recipient(command).apply(command.payload)
-        elif command.kind == REGISTER:
-            self._register(entry.index, entry.stamp_ms)
-        elif command.kind == OPEN:
-            if feature_level >= CLOSING_LEVEL and command.session not in self._clients:
-                self._register(command.session, entry.stamp_ms)
-        elif command.kind == LIMITS:
-            if feature_level >= CLOSING_LEVEL:
-                self._limits = limits
-                self._is_agreed = True
-                self._free_space()
-        elif command.kind == MACHINE:
+        if kind == PLAIN:
+            return "applied", self._machine.apply(command.payload)
+        if kind == STORE:
+            return self._apply(command)
+        if kind in (REGISTER, OPEN):
+            return self._register(command.session or entry.index, entry.stamp_ms)
+        if kind in (SESSION, STORE_SESSION):
+            return self._read_in_session(command, entry.stamp_ms)
+        if kind == LIMITS:
+            self._limits = limits
+            self._is_agreed = True
+            self._free_space()
+        elif kind == MACHINE:
             version = int.from_bytes(command.payload[:4], "big")
             if version > self._machine.in_force > 0 and not (
                 typed and has_schema and version > typed.schema.max_version
             ):
                 self._machine.use_version(version)
-        elif command.kind == CLOSE and self._is_agreed:
+        elif kind == CLOSE and self._is_agreed:
             self._clients.pop(command.session, None)
-        elif command.kind in (SESSION, STORE_SESSION) and command.session in self._clients:
-            self._read_in_session(self._clients[command.session], command, entry.stamp_ms)
+        return "applied", None
 
-    def _register(self, session: int, now_ms: int) -> None:
+    def _read_token_command(self, operation: bytes, name: bytes) -> Answer:
+        if operation == LIST and not name:
+            return "applied", " ".join(sorted(self._revoked)).encode()
+        if operation not in (REVOKE, REINSTATE) or not _TOKEN_NAME.fullmatch(name):
+            return _INVALID
+        revoked = self._revoked | {name.decode()} if operation == REVOKE else self._revoked - {name.decode()}
+        if len(revoked) > self._max_revoked:
+            return _INVALID
+        self._revoked = revoked
+        return "applied", b""
+
+    def _register(self, session: int, now_ms: int) -> Answer:
         clients, limits = self._clients, self._limits
+        if session in clients:
+            return "crowded", limits.sessions
         while self._is_agreed and len(clients) >= limits.sessions:
             used_ms, id = min((client.used_ms, id) for id, client in clients.items())
             if now_ms - used_ms < limits.idle_ms:
                 break
             del clients[id]
-        if len(clients) < limits.sessions:
-            clients[session] = _Client(now_ms)
+        if len(clients) >= limits.sessions:
+            return "crowded", limits.sessions
+        clients[session] = _Client(now_ms)
+        return "registered", session
 
-    def _read_in_session(self, client: _Client, command: Command, now_ms: int) -> None:
+    def _read_in_session(self, command: Command, now_ms: int) -> Answer:
+        client = self._clients.get(command.session)
+        if client is None:
+            return "expired", None
         client.used_ms = now_ms
         client.lowest = max(client.lowest, command.lowest)
-        client.applied = {sequence for sequence in client.applied if sequence >= client.lowest}
+        client.applied = {sequence: answer for sequence, answer in client.applied.items() if sequence >= client.lowest}
         client.kept = {sequence: size for sequence, size in client.kept.items() if sequence >= client.lowest}
-        if self._is_first(client, command.sequence):
-            client.applied.add(command.sequence)
-            client.kept[command.sequence] = self._reply_bytes(command) + REPLY_OVERHEAD_BYTES
-            self._free_space()
+        if command.sequence in client.applied:
+            return client.applied[command.sequence] if command.sequence in client.kept else ("unsupported", NOT_KEPT)
+        if refusal := self._refusal(client, command.sequence):
+            return refusal
+        answer = client.applied[command.sequence] = self._apply(command)
+        client.kept[command.sequence] = len(answer[1]) + REPLY_OVERHEAD_BYTES
+        self._free_space()
+        return answer
 
     def _free_space(self) -> None:
         """Evict cached replies of sessions above half their fair share, in LRU order, until 25% is free."""
@@ -198,20 +241,22 @@ class SessionModel:
     def _kept_bytes(self) -> int:
         return sum(client.kept_bytes for client in self._clients.values())
 
-    def _recipient(self, command: Command) -> Any:
-        return self._machine.side if command.kind in (STORE, STORE_SESSION) else self._machine
-
-    def _reply_bytes(self, command: Command) -> int:
-        recipient = self._recipient(command)
+    def _apply(self, command: Command) -> Answer:
+        recipient: Any = self._machine.side if command.kind in (STORE, STORE_SESSION) else self._machine
         result = recipient.apply(command.payload)
         try:
-            return len(recipient.encode_result(result))
+            return "applied", recipient.encode_result(result)
         except result_codec.UnsupportedResult as problem:  # the error message is cached instead
-            return len(str(problem))
+            return "unsupported", str(problem)
 
-    def _is_first(self, client: _Client, sequence: int) -> bool:
-        if sequence in client.applied or not client.lowest <= sequence < client.lowest + self._limits.window:
-            return False
-        if client.kept_bytes >= self._limits.session_reply_bytes and sequence > client.lowest:
-            return False
-        return self._is_agreed or self._kept_bytes < self._limits.reply_bytes
+    def _refusal(self, client: _Client, sequence: int) -> Answer | None:
+        limits = self._limits
+        if sequence < client.lowest:
+            return "answered", None
+        if sequence >= client.lowest + limits.window:
+            return ("full", NARROWED) if self._is_agreed else ("ahead", None)
+        if not self._is_agreed and self._kept_bytes >= limits.reply_bytes:
+            return "full", limits.reply_bytes
+        if client.kept_bytes >= limits.session_reply_bytes and sequence > client.lowest:
+            return "full", limits.session_reply_bytes
+        return None

@@ -6,6 +6,7 @@ from operator import itemgetter
 
 from quorate.raft.machines.revocations import Revocations, names_in
 from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
+from quorate.raft.machines.sessions import SessionMachine
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 
@@ -29,8 +30,13 @@ class SessionTables:
         if host.machine.is_provisional:
             return  # its replies may have other sizes
         self._checked[host.id] = host.starts, index
-        where, expected = f"at entry {index}, {host.id}", self._model.at(index)
-        table = host.sessions._table
+        self.check(host.id, host.sessions, index)
+
+    def check(self, owner: str, sessions: SessionMachine, index: int) -> None:
+        """Check a replica that has applied the log up to an index."""
+        where = f"at entry {index}, {owner}"
+        expected = self._model.at(index)
+        table = sessions._table
         found: dict[int, object] = {
             id: (each.used_ms, each.lowest, each.replies.keys()) for id, each in table._sessions.items()
         }
@@ -42,7 +48,7 @@ class SessionTables:
                 f"as the last use, lowest sequence number and kept replies of session {id}",
             )
         _check_bookkeeping(where, table)
-        self._check_revocations(where, host.sessions.revocations, expected.revoked)
+        self._check_revocations(where, sessions.revocations, expected.revoked)
 
     def _check_revocations(self, where: str, revocations: Revocations, expected: frozenset[str]) -> None:
         found = set(names_in(revocations.encode()))

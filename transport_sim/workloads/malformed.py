@@ -17,6 +17,10 @@ ENTRIES = (
     b"\x09" + _ONE,  # a truncated digest
     b"\x0b" + _ONE,  # for the store: truncated
     b"\x0c?bob",  # an unknown operation on a token
+    b"\x0cr",  # no name
+    b"\x0cr-bob",
+    b"\x0crb b",
+    b"\x0cr" + b"b" * 65,
     b"\xff",
 )
 """For `raft.machines.session_commands`."""
@@ -26,6 +30,11 @@ COMMANDS = (
     b"\4" + _KEY + b"\2" + _VALUE,  # a cas with an unknown flag
     b"\5\1\x09" + _KEY + b"\0\0",  # an unknown condition
     b"\5\0\1\x09" + _KEY + b"\0",  # an unknown operation in a transaction
+    b"\5\xfe\3" + _KEY + _ZERO + b"\0" + _ONE + _ZERO,  # an unknown update
+    b"\5\xfe\2" + _KEY + _ONE,  # a new TTL that is too short
+    b"\5\xfe\1" + _KEY + _ZERO + b"\4" + _ONE + _ZERO,  # an increment with an unknown flag
+    b"\5\xfe\1" + _KEY + _ZERO + b"\1" + _ONE + _ONE,  # a maximum without its flag
+    b"\5\xff\7" + _KEY,  # an unknown command for a queue
     b"\6" + _ONE,  # a TTL that is too short
     b"\7" + _HUGE,  # a lease id that is too high
     b"\x0equorate.quota\0" + _ZERO,
@@ -41,6 +50,8 @@ QUERIES = (
     b"\x09" + _KEY + b"\0\0\0",  # a limit of 0
     b"\x0a" + _KEY + b"\4" + _TWO,  # a watch with unknown flags
     b"\x0a\0\0\0" + _TWO,  # a watch without a key
+    b"\5\xff\7" + _KEY,  # an unknown query for a queue
+    b"\5\xff\5\0\1/",  # a slash in its name
     b"\xff" + _KEY + b"\0" + _TWO,
 )
 """For the store."""

@@ -2,15 +2,27 @@
 
 from __future__ import annotations
 
+import copy
 import math
+import pickle
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
+from importlib import import_module
 from itertools import islice
 from types import ModuleType
 from typing import Any, NamedTuple
 
-from quorate.raft.machines import kv, kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines import (
+    kv,
+    kv_commands,
+    kv_history,
+    kv_leases,
+    kv_queue_commands,
+    kv_quota,
+    kv_ranges,
+    kv_transactions,
+)
 from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue, Result
 from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
 from quorate.raft.machines.kv_updates import Increment, SetTtl
@@ -22,6 +34,7 @@ from quorate.transport_sim.world.programs import MACHINES
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.small_limits import with_limits
 
+from .queue_model import Queue, all_counts
 from .store_model import Answer, Command, State
 
 SMALL_LIMITS = {
@@ -43,6 +56,12 @@ SMALL_LIMITS = {
     "kv_transactions": {"MAX_ANSWER_BYTES": 34},
     "kv_quota": {"MAX_EVICTIONS": 2},
     "kv_eviction": {"_SPARE": 2},
+    "kv_queue_commands": {"MAX_BATCH": 4, "MAX_WAITED": 4},
+    "kv_queue_index": {"RESERVE_BYTES": 4},
+    "kv_queues": {"MAX_CLAIMED_BYTES": 5},
+    "revocations": {"MAX_REVOKED": 3},
+    "sections": {"FRAME_BYTES": 64},
+    "state_digest": {"PIECE_BYTES": 64, "EVERY_BYTES": 128},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
 HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the store
@@ -51,7 +70,15 @@ SETUP_SHARE = 0.25  # share of our own runs in which leaders set up the store
 SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the production limits
 
 _SCAN = ("range", b"", None, 1000)
-_FIRST_COMMAND = ("transaction", (("absent", b"quorate.new-cluster", None),), (), ())
+FIRST_COMMAND = ("transaction", (("absent", b"quorate.new-cluster", None),), (), ())
+_PROMISES = {
+    "queue-add": "Q1",
+    "queue-cancel": "Q1",
+    "queue-exchange": "Q2",
+    "queue-requeue": "Q3",
+    "queue-count": "Q4",
+    "queue-wait": "Q3",
+}
 CONDITIONS = {
     "value": kv_transactions.VALUE,
     "revision": kv_transactions.REVISION,
@@ -69,6 +96,17 @@ OPERATIONS = {
 @cache
 def _small_store() -> ModuleType:
     return with_limits(kv, SMALL_LIMITS)
+
+
+@cache
+def small(name: str) -> Any:
+    """Return a module of `raft.machines` with `SMALL_LIMITS`."""
+    return import_module(f"{_small_store().__package__}.{name}")
+
+
+def _exchange(name: bytes, *fields: Any) -> bytes:
+    arguments: list[Any] = [*fields[:-1], [kv_queue_commands.Report(*report) for report in fields[-1]]]
+    return kv_queue_commands.exchange(name, kv_queue_commands.Exchange(*arguments))
 
 
 def _transaction(conditions: Iterable[Command], *branches: Iterable[Command]) -> bytes:
@@ -96,7 +134,18 @@ _ENCODERS: dict[str, Callable[..., bytes]] = {
     "malformed": bytes,
     "range": kv_ranges.between,
     "changes": kv_history.changes,
+    "queue-add": kv_queue_commands.add,
+    "queue-exchange": _exchange,
+    "queue-cancel": kv_queue_commands.cancel,
+    "queue-requeue": kv_queue_commands.requeue,
+    "queue-count": kv_queue_commands.count,
+    "queue-wait": kv_queue_commands.wait,
 }
+
+
+def encode(request: Command) -> bytes:
+    """Encode a command or a query with the product's encoders."""
+    return _ENCODERS[request[0]](*request[1:])
 
 
 class Oracle:
@@ -111,6 +160,7 @@ class Oracle:
         events: for each state, the events that led to it.
         is_hostile: whether hostile clients use the store.
         is_cache: whether they use it as a cache too.
+        has_queues: whether they use its work queues too.
         sets_up: whether leaders set up the store.
         scan_share: share of the commands after which a replica answers a query from `probe`.
         probe: returns a query for a state; by default for all keys, which forces the replica to sort them.
@@ -121,14 +171,15 @@ class Oracle:
         meanings: maps encoded bytes to the model's command or query.
     """
 
-    def __init__(self, rng: RandomSource, may_be_hostile: bool = False) -> None:
+    def __init__(self, rng: RandomSource, may_be_hostile: bool = False, is_small: bool = False) -> None:
         self.rng = rng
         self.is_hostile = may_be_hostile and rng.fork(" hostile").happens(HOSTILE_SHARE)
         self.is_cache = self.is_hostile and rng.fork(" counters").happens(CACHE_SHARE)
         self.sets_up = rng.fork(" setup").happens(SETUP_SHARE)
         self.probe: Callable[[RandomSource, State], Command] = lambda rng, state: _SCAN
         self.derived: dict[int, dict[str, int]] = {}
-        self.module = _small_store() if rng.happens(SMALL_SHARE) else kv
+        self.module = _small_store() if is_small or rng.happens(SMALL_SHARE) else kv
+        self.has_queues = self.is_cache and self.module is not kv  # a full-size reserve would dwarf all snapshots
         self.states = [State(self.module)]
         self.events: list[tuple[Event, ...]] = [()]
         self.scan_share = rng.pick((0.0, 0.1, 0.5))
@@ -151,8 +202,8 @@ class Oracle:
         return store
 
     def encode(self, command: Command) -> bytes:
-        """Encode a command or a query with the product's encoders, and remember what it means."""
-        encoded = _ENCODERS[command[0]](*command[1:])
+        """Encode a command or a query, and remember what it means."""
+        encoded = encode(command)
         self.meanings.setdefault(encoded, command)
         return encoded
 
@@ -197,6 +248,7 @@ class CheckedStore:
     Its snapshot is the number of the model's state, followed by the store's own snapshot.
 
     Attributes:
+        store: the store under test.
         expected: the model's state, which the store must equal.
         now_ms: the log time of the last applied entry.
         jumps: the revisions that the store has jumped ahead to, by being restored or renumbered.
@@ -215,27 +267,29 @@ class CheckedStore:
         self._number = 0
         self._level = 0
         self._is_new = False
+        self._has_uncounted = False  # whether it may have had changes without a revision
         self.now_ms = 0
-        self._store: KeyValue = oracle.module.KeyValue()
+        self.store: KeyValue = oracle.module.KeyValue()
         self._slow_snapshot: Iterator[bytes] | None = None
-        self.encode_result = self._store.encode_result
-        self.decode_result = self._store.decode_result
+        self.encode_result = self.store.encode_result
+        self.decode_result = self.store.decode_result
 
     @property
     def used_bytes(self) -> int:
-        return self._store.used_bytes
+        return self.store.used_bytes
 
     @property
     def quota_bytes(self) -> int | None:
-        return self._store.quota_bytes
+        return self.store.quota_bytes
 
     def use_version(self, version: int) -> None:
         """Check that this member supports the active machine version."""
-        assert version <= self.version, "a version that the members cannot follow is in force"
+        if version > self.version:
+            raise InvariantError("M15", "a version that the members cannot follow is in force")
 
     def __quorate_level__(self, level: int) -> None:
         """Pass on the feature level of the next entry."""
-        self._store.__quorate_level__(level)
+        self.store.__quorate_level__(level)
         self._level = level
         if level >= 5 and not self.expected.is_level_5:
             before = self.expected
@@ -246,8 +300,8 @@ class CheckedStore:
     def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
         """Return and check the setup command that is due. Only a new cluster gets the default quota."""
         needs_quota = self._is_new and level >= 5 and not self.expected.quota
-        due = _FIRST_COMMAND if is_first else ("set-quota", kv_quota.DEFAULT_BYTES, True) if needs_quota else None
-        command = self._store.__quorate_setup__(level, is_first)
+        due = FIRST_COMMAND if is_first else ("set-quota", kv_quota.DEFAULT_BYTES, True) if needs_quota else None
+        command = self.store.__quorate_setup__(level, is_first)
         if command != (due and self._oracle.encode(due)):
             raise InvariantError("C6", f"the store asks for the setup command {command!r} instead of {due}")
         return command
@@ -255,19 +309,43 @@ class CheckedStore:
     def apply(self, command: bytes) -> Result:
         """Apply a command and check its result."""
         meaning = self._oracle.meanings[command]
-        self._is_new |= meaning == _FIRST_COMMAND
+        self._is_new |= meaning == FIRST_COMMAND and self.expected.revision <= 1 and not self.expected.items
         if self.now_ms >= self._oracle.level_7_from_ms and self.expected.is_level_5:
             self.__quorate_level__(7)
-        result = self._store.apply(command)
+        result = self.store.apply(command)
         known = len(self._oracle.states)
         expected = self._step(("at level 7", meaning) if self._level >= 7 else meaning)
         _compare(meaning, result, expected)
         # Once per new state is enough, because replicas compare their encoded results.
-        if self._number == known and self.decode_result(self.encode_result(result)) != result:
-            raise InvariantError("C6", f"{result} does not survive its encoding")
+        if self._number == known:
+            self._check_encoding(result)
+        self._has_uncounted |= not self.expected.revision and bool(self.expected.items)
         self._check_usage()
         self._probe()
         return result
+
+    def _check_encoding(self, result: Result) -> None:
+        decoded = self.decode_result(self.encode_result(result))
+        if decoded != result or repr(decoded) != repr(result):
+            raise InvariantError("C6", f"{result} does not survive its encoding")
+
+    def check_queues(self) -> None:
+        """Check what the store reports about its work queues."""
+        found = self.store.queue_counts()
+        if found != (expected := all_counts(self.expected)):
+            raise InvariantError("Q4", f"the store counts the jobs as {found} instead of {expected}")
+
+    def pickled(self) -> CheckedStore:
+        """Return a replica with a copy of the store, which has no watchers and no open snapshots."""
+        replica = copy.copy(self)
+        replica.store = pickle.loads(pickle.dumps(self.store))
+        replica.jumps = []
+        replica._slow_snapshot = None
+        return replica
+
+    def drop_snapshot(self) -> None:
+        """Abandon the snapshot that is being read slowly, if there is one."""
+        self._slow_snapshot = None
 
     def pass_time(self, now_ms: int) -> None:
         """Advance log time, and check that the store deletes as many keys as the model."""
@@ -276,18 +354,18 @@ class CheckedStore:
         if now_ms >= self._oracle.level_7_from_ms:
             self.__quorate_level__(7)
         self.now_ms = now_ms
-        self._store.pass_time(now_ms)
+        self.store.pass_time(now_ms)
         due_ms = self.expected.due_ms
         if due_ms is not None and due_ms <= now_ms:
             self._step(("expire", self._level >= 7))
-        if self._store.revision != self.expected.revision:
-            found = f"{self._store.revision} instead of {self.expected.revision}"
+        if self.store.revision != self.expected.revision:
+            found = f"{self.store.revision} instead of {self.expected.revision}"
             raise InvariantError("C6", f"at log time {now_ms} ms the store has revision {found}")
         self._check_usage()
 
     def _check_usage(self) -> None:
         """Check that no lease has outlived its TTL or, if a put created it, its keys; and that the size is right."""
-        store, expected = self._store, self.expected
+        store, expected = self.store, self.expected
         if store.lease_count != len(expected.leases):
             found = f"{store.lease_count} leases instead of {len(expected.leases)}"
             raise InvariantError("C6", f"at log time {self.now_ms} ms the store has {found}")
@@ -299,7 +377,7 @@ class CheckedStore:
 
     def due_ms(self) -> int | None:
         """Return and check the log time at which the next lease expires."""
-        due_ms = self._store.due_ms()
+        due_ms = self.store.due_ms()
         expected_ms = self.expected.due_ms
         if expected_ms is not None and any(lease.is_exempt for lease in self.expected.leases.values()):
             expected_ms = min(expected_ms, self.now_ms + 60_000)
@@ -311,7 +389,7 @@ class CheckedStore:
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
         """Skip revisions and lease ids."""
-        self._store.skip_numbers(count, floor)
+        self.store.skip_numbers(count, floor)
         before = self.expected
         # A freshly restored replica has no log time yet, and must reach the same state.
         self._number, _ = self._oracle.step(self._number, ("skip", count, floor), 0)
@@ -332,17 +410,24 @@ class CheckedStore:
         """Answer a query and check the answer."""
         # An embedded member looks for schedules with a range query of its own.
         meaning = self._oracle.meanings.get(query) or ("range", *kv_ranges.decode(query))
-        result = self._store.read(query)
+        result = self.store.read(query)
         _compare(meaning, result, self.expected.read(meaning, self.now_ms))
         return result
 
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
         """Return the store's watcher, wrapped to check each result, including the decision to keep waiting."""
-        meaning, new_watcher = self._oracle.meanings[query], partial(self._store.watcher, query)
-        if self._level and meaning[3] <= 1 and _is_refused(self.expected, new_watcher()):
-            return new_watcher()
+        meaning = self._oracle.meanings[query]
+        if meaning[0] == "queue-wait":
+            return QueueWatcher(self, meaning[1], self.store.watcher(query))
+        if (
+            self._level
+            and self._has_uncounted
+            and meaning[3] <= 1
+            and _is_refused(self.expected, self.store.watcher(query))
+        ):
+            return self.store.watcher(query)
         # Some watchers hide that they can wake the node, so that it polls them as it does those of users' machines.
-        return (WakingWatcher if self._oracle.rng.happens(0.8) else CheckedWatcher)(self, meaning, new_watcher)
+        return (WakingWatcher if self._oracle.rng.happens(0.8) else CheckedWatcher)(self, meaning)
 
     def snapshot(self) -> Iterator[bytes]:
         """Return a snapshot that is checked once it has been read to the end.
@@ -357,7 +442,7 @@ class CheckedStore:
 
     def _check_bookkeeping(self) -> None:
         """Check the summaries, and that what one replica counts incrementally equals what a restored one computes."""
-        history, expected = self._store.history, self.expected
+        history, expected = self.store.history, self.expected
         names = "_bytes", "_previous_bytes", *(("_older_bytes", "_horizon") if expected.is_level_5 else ())
         found = {name: getattr(history, name) for name in names}
         known = self._oracle.derived.setdefault(self._number, found)
@@ -375,7 +460,10 @@ class CheckedStore:
         reader = Reader(chunks)
         self._number = int.from_bytes(reader.take(4), "big")
         before, self.expected = self.expected, self._oracle.states[self._number]
-        self._store.restore(reader.rest())
+        self.store.restore(reader.rest())
+        revisions = [item.revision for item in self.expected.items.values()]
+        self._has_uncounted = not self.expected.revision or 1 in revisions
+        self.check_queues()
         self._note_jump(before)
 
     def _note_jump(self, before: State) -> None:
@@ -395,20 +483,21 @@ class CheckedStore:
             if meaning[0] == "changes":
                 self.watcher(query)()
             elif meaning[0] == "malformed":
-                _compare(meaning, self._store.watcher(query)(), ("invalid", None))
+                _compare(meaning, self.store.watcher(query)(), ("invalid", None))
         if self._slow_snapshot is not None:
             pieces = self._oracle.rng.pick((0, 1, 2, 4, 16))
             if len(list(islice(self._slow_snapshot, pieces))) < pieces:
                 self._slow_snapshot = None
 
     def _checked_snapshot(self, which: str) -> Iterator[bytes]:
-        return _checked_pieces(self._number, self._store.snapshot(), self.expected, which)
+        return _checked_pieces(self._number, self.store.snapshot(), self.expected, which)
 
 
 def _compare(command: Command, result: Result | None, expected: Answer | None) -> None:
     found = result and (result.outcome, result.value)
     if found != expected:
-        raise InvariantError("C6", f"the store answers {command} with {found} instead of {expected}")
+        promise = _PROMISES.get(command[0], "C6")
+        raise InvariantError(promise, f"the store answers {command} with {found} instead of {expected}")
 
 
 def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: str) -> Iterator[bytes]:
@@ -424,6 +513,10 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
         if not rest.startswith(section) or (name == "keys" and rest != section):
             raise InvariantError("N4", f"a snapshot {which} has the wrong {name} section, at revision {state.revision}")
         rest = rest[len(section) :]
+    # Each key has at least a byte, so this many fill a piece. Their lengths and numbers do not count.
+    sizes = sorted(32 + len(item.key + item.value) for item in state.items.values())
+    if sizes and len(read[-1]) > sum(sizes[-state.limit("kv_commands", "PIECE_BYTES") :]):
+        raise InvariantError("N11", f"a snapshot {which} encodes {len(read[-1])} bytes of keys in one step")
 
 
 def _is_refused(state: State, poll: Callable[[], Result | None]) -> bool:
@@ -461,22 +554,22 @@ def events_between(before: State, after: State) -> tuple[Event, ...]:
 
 
 class CheckedWatcher:
-    """Checks each result of a watcher, including the decision to keep waiting. It is polled after every change.
+    """Checks each result of a watcher, including the decision to keep waiting. It is polled after every change."""
 
-    Args:
-        new_watcher: returns a watcher of the real store for `query`.
-    """
-
-    def __init__(self, replica: CheckedStore, query: Command, new_watcher: Callable[[], Any]) -> None:
+    def __init__(self, replica: CheckedStore, query: Command) -> None:
         self._replica = replica
         self._query = query
         self._flags: int = query[4] if query[4:] else 0
-        self._new_watcher = new_watcher
-        self._watcher = new_watcher()
+        self._watcher = self._new_watcher()
+
+    def _new_watcher(self) -> Any:
+        return self._replica.store.watcher(encode(self._query))
 
     def __call__(self) -> Result | None:
         result: Result | None = self._watcher()
         self._check(result)
+        if result is not None and result.outcome == DONE:  # the next call continues from there
+            self._query = *self._query[:3], result.value[0], self._flags
         return result
 
     def _check(self, result: Result | None) -> None:
@@ -498,11 +591,26 @@ class CheckedWatcher:
             limits = state.limits.kv_history
             if len(found) > limits.MAX_REPORTED or sum(sizes[:-1]) >= limits.MAX_REPORTED_BYTES:
                 raise self._violation(f"gets {found}, which is too much for one response")
+            is_full = len(found) == limits.MAX_REPORTED or sum(sizes) >= limits.MAX_REPORTED_BYTES
+            if not found and (pending or self._is_known_quiet(state.checkpoints[-2:])):
+                raise self._violation("gets a progress response that it does not need")
+            if len(found) < len(pending) and not is_full and not self._replica.jumps:
+                raise self._violation(f"gets only {found}, although more would fit")
+            if self._flags & PREVIOUS and any(is_last is None for *_, is_last in found):
+                raise self._violation("gets previous values from before they were recorded")
         elif (result.outcome, result.value) == (COMPACTED, state.first_kept) and start < state.first_kept:
-            if not (pending or is_prefix) and state.checkpoints and start >= state.checkpoints[0]:
+            if not pending and self._is_known_quiet(state.checkpoints):
                 raise self._violation("is compacted, although the summaries show that its key has not changed")
         elif not (self._flags & PREVIOUS and pending and self._lacks_previous(pending[0], since, result)):
             raise self._violation(f"gets {result} instead of the changes it is watching for")
+
+    def _is_known_quiet(self, checkpoints: tuple[int, ...]) -> bool:
+        """Whether the summaries between these checkpoints must show that nothing has changed for this watch."""
+        _, key, is_prefix, start = self._query[:4]
+        if not checkpoints or start < checkpoints[0]:
+            return False
+        # A summary may confuse a prefix with the keys around it.
+        return not is_prefix or all(event.key[: len(key)] > key for event in self._replica.events)
 
     def _changes(self, pending: list[Event]) -> list[tuple[Any, ...]]:
         if not self._flags & DETAILED:
@@ -540,7 +648,7 @@ class WakingWatcher(CheckedWatcher):
         may_be_behind = self._waiting_since is None or any(to >= start for to in jumps[self._waiting_since :])
         if self._is_compacted(result) and not may_be_behind:
             raise self._violation("is compacted while it waits: its next revision was discarded")
-        self._waiting_since = len(jumps)
+        self._waiting_since = len(jumps) if result is None else None
         return result
 
     def start_waking(self, wake: Callable[[], None]) -> None:
@@ -558,3 +666,27 @@ class WakingWatcher(CheckedWatcher):
     def _is_compacted(self, result: Result | None) -> bool:
         # A watch from revision 1 is also refused once a change has been made without a revision.
         return result is not None and result.outcome == COMPACTED and self._query[3] > 1
+
+
+class QueueWatcher:
+    """Checks each result of a watcher that waits for a job in one of some queues."""
+
+    def __init__(self, replica: CheckedStore, names: tuple[bytes, ...], watcher: Any) -> None:
+        self._replica = replica
+        self._names = names
+        self._watcher = watcher
+        self.start_waking = watcher.start_waking
+        self.stop_waking = watcher.stop_waking
+
+    def __call__(self) -> Result | None:
+        result: Result | None = self._watcher()
+        self._check(result)
+        return result
+
+    def check_waiting(self) -> None:
+        """Check that the watcher has missed no job."""
+        self._check(None)
+
+    def _check(self, result: Result | None) -> None:
+        ready = sorted({name for name in self._names if Queue(self._replica.expected, name).ready()})
+        _compare(("queue-wait", self._names), result, (DONE, ready) if ready else None)

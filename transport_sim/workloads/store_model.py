@@ -13,7 +13,7 @@ States are immutable: a command returns a new state. Commands and queries are tu
 
 A condition is ("value", key, value), ("revision", key, revision), ("absent", key, None) or ("present", key, None). An
 operation of a transaction is ("put", key, value, lease), ("put-ttl", key, value, ttl_ms), ("get", key, None, 0) or
-("delete", key, None, 0).
+("delete", key, None, 0). `queue_model` has the requests for work queues.
 """
 
 from __future__ import annotations
@@ -21,10 +21,14 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields
 from functools import cached_property, reduce
+from importlib import import_module
 from itertools import accumulate
+from operator import attrgetter
 from typing import Any, NamedTuple
+
+from . import queue_model
 
 NO_QUOTA = 2**63 - 1
 EVICTABLE = b"quorate/evictable/"
@@ -88,23 +92,31 @@ class State:
         """Return the state after a command at this log time, and its result."""
         if not self.is_level_5 and _needs_level_5(command):
             return self, ("invalid", None)
-        if not is_level_7 and command[0] in ("incr", "set-ttl", "set-budget"):
+        if not is_level_7 and command[0] in ("incr", "set-ttl", "set-budget", *queue_model.COMMANDS):
             command = ("malformed", b"")
-        before = replace(self, evicts=True) if is_level_7 else self
+        if command[0] in queue_model.COMMANDS:
+            queue = queue_model.Queue(self, command[1], now_ms)
+            value = queue_model.COMMANDS[command[0]](queue, *command[2:])
+            return queue.state._without_vacated()._evict(), ("done", value)
+        before = replace(self, evicts=True) if is_level_7 and not self.evicts else self
         state, answer = before._apply(command, now_ms)
         state = state._without_vacated()
-        growth = state.used_bytes - before.used_bytes
-        if self.quota and growth > 0 and self.used_bytes + growth > self.quota:
+        growth = state.used_bytes - before.used_bytes if self.quota else 0
+        if growth > 0 and self.used_bytes + growth > self.quota:
             return self._evict(), ("invalid", None)
         written = [key for _, key, value in state.changes[len(self.changes) :] if value is not None]
-        if command[0] != "set-budget" and not any(map(state._is_evictable, written)):
+        if before is not self and command[0] != "set-budget" and not any(map(state._is_evictable, written)):
             state = replace(state, evicts=self.evicts)
         return state._evict(), answer
+
+    def limit(self, module: str, name: str) -> Any:
+        """Return a constant of a module that the store under test imports lazily."""
+        return getattr(import_module(f"{self.limits.__package__}.{module}"), name)
 
     def _without_vacated(self) -> State:
         in_use = {item.lease for item in self.items.values()}
         leases = {id: lease for id, lease in self.leases.items() if id in in_use or not lease.is_implicit}
-        return replace(self, leases=leases)
+        return self if len(leases) == len(self.leases) else replace(self, leases=leases)
 
     def _is_evictable(self, key: bytes) -> bool:
         return self.evicts and key.startswith(EVICTABLE)
@@ -121,11 +133,11 @@ class State:
                 groups.setdefault(name + slash if slash else b"", []).append(item)
             largest = max((groups[name] for name in sorted(groups)), key=_charge)
             oldest = min(largest, key=lambda item: (item.revision, item.key))
-            state = replace(state._delete(oldest.key), evictions=evictions + 1)._without_vacated()
+            state = replace(state.delete(oldest.key), evictions=evictions + 1)._without_vacated()
         return state
 
     def _evictable(self) -> list[Item]:
-        return [item for item in self.items.values() if self._is_evictable(item.key)]
+        return [item for item in self.items.values() if item.key.startswith(EVICTABLE)] if self.evicts else []
 
     @cached_property
     def eviction_usage(self) -> tuple[int, int, int]:
@@ -144,7 +156,7 @@ class State:
             case ("delete-range", start, end, limit):
                 keys = [item.key for item in self._between(start, end)]
                 answer = len(keys[:limit]), keys[limit] if keys[limit:] else None
-                return reduce(State._delete, keys[:limit], self), ("done", answer)
+                return reduce(State.delete, keys[:limit], self), ("done", answer)
             case ("set-quota", quota, is_default):
                 return self if is_default and self.quota else replace(self, quota=quota or NO_QUOTA), ("done", None)
             case ("set-budget", budget):
@@ -152,7 +164,7 @@ class State:
             case ("incr", *arguments):
                 return self._increment(now_ms, *arguments)
             case ("set-ttl", key, ttl_ms) if key in self.items:
-                return self._put_with_ttl(key, self.items[key].value, ttl_ms, now_ms), ("done", True)
+                return self.put_with_ttl(key, self.items[key].value, ttl_ms, now_ms), ("done", True)
             case ("set-ttl", _, _):
                 return self, ("done", False)
             case ("put", key, value):
@@ -160,7 +172,7 @@ class State:
             case ("get", _):
                 return self, self.read(command)
             case ("delete", key):
-                return self._delete(key), ("done", self._value(key))
+                return self.delete(key), ("done", self._value(key))
             case ("cas", key, expected, value) if self._value(key) == expected:
                 return self._put(key, value), ("done", None)
             case ("cas", key, _, _):
@@ -179,8 +191,7 @@ class State:
                     return self, ("crowded", self.limits.kv_leases.MAX_LEASES)
                 return self._grant(ttl_ms, now_ms, False), ("done", (self.last_lease + 1, ttl_ms))
             case ("keep-alive", lease) if lease in self.leases:
-                renewed = self.leases[lease]._replace(until_ms=now_ms + self.leases[lease].ttl_ms)
-                return replace(self, leases={**self.leases, lease: renewed}), ("done", (lease, renewed.ttl_ms))
+                return self.renew(lease, now_ms), ("done", (lease, self.leases[lease].ttl_ms))
             case ("keep-alive", lease):
                 return self, ("no lease", lease)
             case ("revoke", lease):
@@ -200,7 +211,7 @@ class State:
             return self, ("invalid", None)
         if item:
             return self._put(key, b"%d" % total, item.lease), ("done", total)
-        return self._put_with_ttl(key, b"%d" % total, ttl_ms, now_ms), ("done", total)
+        return self.put_with_ttl(key, b"%d" % total, ttl_ms, now_ms), ("done", total)
 
     def expire(self, now_ms: int, is_level_7: bool = False) -> State:
         """Return the state without the leases that have expired by this log time, removing the earliest first."""
@@ -226,7 +237,7 @@ class State:
     @cached_property
     def used_bytes(self) -> int:
         """The size that counts against the quota."""
-        items = [item for item in self.items.values() if not self._is_evictable(item.key)]
+        items = [item for key, item in self.items.items() if not (self.evicts and key.startswith(EVICTABLE))]
         leases = [lease for lease in self.leases.values() if not lease.is_exempt]
         return sum(160 + len(item.key) + len(item.value) for item in items) + 512 * len(leases)
 
@@ -241,6 +252,8 @@ class State:
             return "done", self._listing(now_ms, *query[1:])
         if query[0] == "get":
             return "done", self._value(query[1])
+        if query[0] == "queue-count":
+            return "done", queue_model.Queue(self, query[1]).counts()
         if query[0] != "range":
             return "invalid", None
         _, start, end, limit = query
@@ -319,9 +332,9 @@ class State:
                 read_bytes += len(key + (state._value(key) or b""))
             elif kind == "delete":
                 results.append(key in state.items)
-                state = state._delete(key)
+                state = state.delete(key)
             elif kind == "put-ttl":
-                state = state._put_with_ttl(key, value, lease, now_ms)
+                state = state.put_with_ttl(key, value, lease, now_ms)
                 results.append([state.revision, state.last_lease])
             else:
                 state = state._put(key, value, lease)
@@ -335,7 +348,11 @@ class State:
         lease = Lease(ttl_ms, now_ms + ttl_ms, is_implicit, is_exempt)
         return replace(self, last_lease=id, leases={**self.leases, id: lease})
 
-    def _put_with_ttl(self, key: bytes, value: bytes, ttl_ms: int, now_ms: int) -> State:
+    def renew(self, lease: int, now_ms: int) -> State:
+        renewed = self.leases[lease]._replace(until_ms=now_ms + self.leases[lease].ttl_ms)
+        return replace(self, leases={**self.leases, lease: renewed})
+
+    def put_with_ttl(self, key: bytes, value: bytes, ttl_ms: int, now_ms: int) -> State:
         if not ttl_ms:
             return self._put(key, value)
         state = self._grant(ttl_ms, now_ms, True, self._is_evictable(key))
@@ -345,14 +362,14 @@ class State:
         state = replace(self, leases={other: each for other, each in self.leases.items() if other != lease})
         for item in sorted(self.items.values()):
             if item.lease == lease:
-                state = state._delete(item.key)
+                state = state.delete(item.key)
         return state
 
     def _put(self, key: bytes, value: bytes, lease: int = 0) -> State:
         item = Item(key, value, self.revision + 1 if self.revision else 0, lease)
         return self._changed(key, value, {**self.items, key: item})
 
-    def _delete(self, key: bytes) -> State:
+    def delete(self, key: bytes) -> State:
         if key not in self.items:
             return self
         return self._changed(key, None, {other: item for other, item in self.items.items() if other != key})
@@ -373,6 +390,17 @@ class State:
             while exceed(first, limits._LEFT_CHANGES, limits._LEFT_BYTES):
                 first += 1
         return replace(self, items=items, revision=revision, changes=changes, first_kept=first, checkpoints=marks)
+
+
+_FIELDS = [each.name for each in fields(State)]
+_values_of = attrgetter(*_FIELDS)
+
+
+def replace(state: State, **changes: object) -> State:
+    """Like `dataclasses.replace`, which would take half of the model's time."""
+    copy = object.__new__(State)
+    vars(copy).update(zip(_FIELDS, _values_of(state), strict=True), **changes)
+    return copy
 
 
 def _charge(evictable: list[Item]) -> int:

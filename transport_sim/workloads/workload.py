@@ -12,7 +12,6 @@ from quorate.raft.config import Config
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.raft.errors import EntryTooLarge, OutcomeUnknown
 from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, Result
-from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
 from quorate.transport_sim.faults.injector import MAX_PAUSE_US
 from quorate.transport_sim.histories.budget import Budget, OutOfBudget
 from quorate.transport_sim.histories.models import problem_of
@@ -23,10 +22,11 @@ from quorate.transport_sim.histories.validation import COUNTER, REGISTER
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
-from . import malformed
+from . import malformed, queue_requests
 from .requests import Request, SimClient
 from .store import CheckedStore, Oracle
-from .store_model import EVICTABLE, Command, Item, State
+from .store_model import Command, State
+from .store_requests import EVICTABLE_KEYS, KEYS, StoreRequests
 
 MAX_OPERATIONS = 150
 """Maximum number of operations per process, which keeps the check of a long run fast."""
@@ -42,15 +42,8 @@ CONSISTENCIES = (LINEARIZABLE, LINEARIZABLE, LEASE, LEASE, STALE)
 SHARE = 0.2  # share of the runs without hostile payloads that have `StoreClients`, whose traffic is expensive
 MAX_STATES = 200  # hostile clients stop using the store when the model has this many, which bounds their cost
 MALFORMED_SHARE = 0.15
-KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
-PREFIXES = (b"", b"", b"a", b"a/", b"b/")
-DELETED_RANGES = ((b"a", b"a/2"), (b"a/", b"a0"), (b"a", b"b0"), (b"z", None))  # none has keys of other workloads
-QUIET = b"a/2/quiet"  # a key and prefix that nobody writes
-TTLS_MS = (100, 100, 300, 1000)
 QUOTA_SHARE = 0.5  # share of the runs with `StoreClients` in which they set quotas
-FREE_BYTES = (-200, 0, 2, 170, 400, 700, None, None)  # what a new quota leaves; None removes the quota
-EVICTABLE_KEYS = tuple(EVICTABLE + name for name in (b"p/1", b"p/2", b"p/3", b"p/4/", b"s/1", b"s/2", b"x", b"y"))
-BUDGETS = (1, 1400, 2100, 2100, 2800, 3500, None)  # such a key takes about 700 bytes
+QUEUE_SHARE = 0.25  # of their commands, in runs with queues
 COUNTER_KEY = "counter"
 ADDERS = 3
 
@@ -247,13 +240,12 @@ class StoreClients:
         self.counting_from_s = rng.pick((0.0, 0.0, 0.0, 2.5))
         self._oracle = oracle
         self._pause_s = pause_s
-        self._keys: Sequence[bytes] = rng.shuffle(KEYS)[: rng.pick((3, 6, len(KEYS), len(KEYS)))]
+        keys: Sequence[bytes] = rng.shuffle(KEYS)[: rng.pick((3, 6, len(KEYS), len(KEYS)))]
         if oracle.is_cache:
-            self._keys = (*self._keys[:3], *EVICTABLE_KEYS)
+            keys = (*keys[:3], *EVICTABLE_KEYS)
         self._clock = clock
         self._hostile = rng.fork(" hostile")
-        self._values = 0
-        self._sets_quotas = rng.fork(" quota").happens(QUOTA_SHARE)
+        self._requests = StoreRequests(oracle, keys, rng.fork(" quota").happens(QUOTA_SHARE))
 
     def hostile_payload(self) -> bytes | None:
         """Return a command for a hostile client. Under faults, these commit far more entries than the processes."""
@@ -261,9 +253,14 @@ class StoreClients:
             return None
         return self._oracle.encode(self._damaged(self._hostile, self._command(self._hostile), malformed.COMMANDS))
 
+    def _command(self, rng: RandomSource) -> Command:
+        if self._oracle.has_queues and rng.happens(QUEUE_SHARE):
+            return queue_requests.command(rng, self._oracle.states[-1], direct_share=0.1)
+        return self._requests.command(rng, is_plain=self._clock() < self.counting_from_s)
+
     def _probe(self, rng: RandomSource, state: State) -> Command:
-        changes = self._changes(rng, max(state.revision + 2 - rng.long_tailed(0, 8), 1))
-        query = rng.pick((self._range(rng), self._query(rng), changes, changes))
+        changes = self._requests.changes(rng, max(state.revision + 2 - rng.long_tailed(0, 8), 1))
+        query = rng.pick((self._requests.range_query(rng), self._requests.query(rng), changes, changes))
         return self._damaged(rng, query, malformed.QUERIES)
 
     def _damaged(self, rng: RandomSource, request: Command, invalid: Sequence[bytes]) -> Command:
@@ -279,90 +276,22 @@ class StoreClients:
         for _ in range(MAX_OPERATIONS):
             with suppress(Unavailable, OutcomeUnknown, ResultNotKept, EntryTooLarge):
                 if rng.happens(0.25):
-                    yield client.read(encode(self._query(rng)), rng.pick((LINEARIZABLE, LEASE, STALE)), 1.0)
+                    yield client.read(encode(self._requests.query(rng)), rng.pick((LINEARIZABLE, LEASE, STALE)), 1.0)
                 else:
                     yield client.call(encode(self._command(rng)), 2.0, session=rng.happens(0.5))
             yield client.sleep(rng.unit() * 2 * self._pause_s)
-
-    def _range(self, rng: RandomSource) -> Command:
-        return "range", rng.pick((*PREFIXES, *KEYS[::3])), rng.pick((None, rng.pick(KEYS))), rng.pick((1, 3, 1000))
-
-    def _query(self, rng: RandomSource) -> Command:
-        lease = self._lease(rng)
-        leases = "leases", rng.pick((0, lease)), rng.pick((lease, 2**62)), rng.pick(PREFIXES)
-        usage = "full-usage" if self._oracle.is_cache and rng.happens(0.5) else "usage"
-        return rng.pick((self._range(rng), leases, leases, (usage,)))
-
-    def _changes(self, rng: RandomSource, revision: int) -> Command:
-        is_prefix = rng.happens(0.6)
-        key = rng.pick((*PREFIXES, QUIET) if is_prefix else (*self._keys, QUIET))
-        return "changes", key, is_prefix, revision, rng.pick((0, DETAILED, DETAILED | PREVIOUS))
-
-    def _lease(self, rng: RandomSource) -> int:
-        """Return a lease that exists in the newest state of any member, or else the next one."""
-        state = self._oracle.states[-1]
-        return rng.pick((*state.leases, *state.leases, state.last_lease + 1))
-
-    def _cache_command(self, rng: RandomSource) -> Command:
-        if rng.happens(0.15):
-            return "set-budget", rng.pick(BUDGETS)
-        key = rng.pick(self._keys)
-        ttl_ms = rng.pick((0, 0, *TTLS_MS))
-        if rng.happens(0.3):
-            return "set-ttl", key, ttl_ms
-        amount = rng.pick((1, 1, 1, 0, -7, 2**63 - 1, -(2**63)))
-        return "incr", key, amount, ttl_ms, rng.happens(0.8), rng.pick((None, None, None, 0, 1, 2))
-
-    def _command(self, rng: RandomSource) -> Command:
-        if self._oracle.is_cache and rng.happens(0.5):
-            return self._cache_command(rng)
-        if self._sets_quotas and rng.happens(0.1):
-            free, used = rng.pick(FREE_BYTES), self._oracle.states[-1].used_bytes
-            return "set-quota", None if free is None else max(used + free, 1), rng.happens(0.2)
-        kind, key = rng.unit(), rng.pick(self._keys)
-        if kind < 0.25 or self._clock() < self.counting_from_s:
-            put = "put", key, self._value(rng)
-            cas = "cas", key, self._oracle.states[-1].read(("get", key))[1], self._value(rng)
-            return rng.pick((put, put, put, cas, ("delete", key), ("delete", key), ("get", key)))
-        if kind < 0.3:
-            return "delete-range", *rng.pick(DELETED_RANGES), rng.pick((1, 1, 2, 1000))
-        if kind < 0.42:
-            return "grant", rng.pick(TTLS_MS)
-        if kind < 0.54:
-            return rng.pick(("keep-alive", "keep-alive", "revoke")), self._lease(rng)
-        conditions = tuple(self._condition(rng) for _ in range(rng.between(0, 2)))
-        then, otherwise = (tuple(self._operation(rng) for _ in range(rng.between(0, 4))) for _ in range(2))
-        return "transaction", conditions, then, otherwise
-
-    def _condition(self, rng: RandomSource) -> Command:
-        key = rng.pick(self._keys)
-        item = self._oracle.states[-1].items.get(key, Item(key, b"", 0, 0))
-        kind, operand = rng.pick(
-            (("value", item.value), ("revision", item.revision), ("absent", None), ("present", None))
-        )
-        return kind, key, operand
-
-    def _operation(self, rng: RandomSource) -> Command:
-        key = rng.pick(self._keys)
-        if rng.happens(0.4):
-            return rng.pick(("get", "delete")), key, None, 0
-        if rng.happens(0.25):
-            return "put-ttl", key, self._value(rng), rng.pick(TTLS_MS)
-        return "put", key, self._value(rng), self._lease(rng) if rng.happens(0.4) else 0
-
-    def _value(self, rng: RandomSource) -> bytes:
-        self._values += 1
-        return (b"%d" % self._values).ljust(rng.pick((0, 0, 0, 30))) if rng.happens(0.9) else b""
 
     def _watcher(self, client: SimClient) -> Steps:
         """Watch one key or prefix after another, sometimes after a read, or so slowly that changes are compacted."""
         rng = client.rng
         revision = 1
         while True:
-            _, key, is_prefix, _, flags = self._changes(rng, revision)
+            _, key, is_prefix, _, flags = self._requests.changes(rng, revision)
             if rng.happens(0.3):
                 with suppress(Unavailable):
-                    revision = (yield client.read(self._oracle.encode(self._range(rng)), LEASE, 1.0)).value[0] + 1
+                    revision = (
+                        yield client.read(self._oracle.encode(self._requests.range_query(rng)), LEASE, 1.0)
+                    ).value[0] + 1
             for _ in range(rng.between(1, 20)):
                 query = ("changes", key, is_prefix, revision, flags)
                 result = None

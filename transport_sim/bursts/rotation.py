@@ -1,0 +1,40 @@
+"""Ends a run with a few bursts. The kinds rotate through the seeds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.rng import RandomSource
+
+from . import entries, results, store
+
+SECONDS_PER_BURST = 2  # of a run; bursts then take about 3 % of its time
+
+Burst = Callable[[RandomSource], None]
+
+BURSTS: tuple[tuple[str, Burst], ...] = (
+    ("commands", partial(store.run, store.StoreBurst)),
+    ("queue commands", partial(store.run, store.QueueBurst)),
+    ("entries for the store", partial(entries.run, entries.StoreEntries)),
+    ("commands for many keys", partial(store.run, store.WideBurst)),
+    ("writes to a queue's keys", partial(store.run, store.SharedQueueBurst)),
+    ("entries for a user's machine", partial(entries.run, entries.MachineEntries)),
+    ("cache commands", partial(store.run, store.CacheBurst)),
+    ("commands during upgrades", store.run_upgrades),
+    ("results", results.run),
+)
+
+
+def run_bursts(seed: int, seconds: float) -> None:
+    """Run the bursts of a run that has this seed and length, or raise `InvariantError`.
+
+    They depend on nothing else, so a run that fails here shrinks to one without faults and commands.
+    """
+    for number in range(int(seconds / SECONDS_PER_BURST)):
+        name, burst = BURSTS[(seed + number) % len(BURSTS)]
+        try:
+            burst(RandomSource(seed, name=f"burst {number}"))
+        except InvariantError as error:
+            raise InvariantError(error.invariant, f"in a burst of {name}, {error.message}") from error
