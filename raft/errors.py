@@ -314,6 +314,9 @@ class OutcomeUnknown(QuorateError):
     """The command was appended to a log, but may or may not take effect.
 
     A later leader may still commit it.
+
+    Attributes:
+        reason: why the outcome is unknown.
     """
 
     def __init__(self, reason: str) -> None:

@@ -227,19 +227,21 @@ class Tracer:
         """Report the answer to a vote request or pre-vote request; must be called before the vote is cast."""
         if self.level >= DEBUG:
             is_pre_vote = isinstance(request, PreVoteRequest)
-            reason = "" if granted else self._refusal(is_pre_vote, request.term, now)
+            reason = "" if granted else self._refusal(is_pre_vote, request, now)
             answered = VoteAnswered(self._node.id, request.sender, request.term, is_pre_vote, granted, reason)
             self.events.append(answered)
 
-    def _refusal(self, is_pre_vote: bool, term: int, now: int) -> str:
+    def _refusal(self, is_pre_vote: bool, request: "PreVoteRequest | VoteRequest", now: int) -> str:
         """Return the first applicable reason for refusing the vote."""
         node = self._node
-        if is_pre_vote and term <= node.term:
+        if is_pre_vote and request.term <= node.term:
             return "the term is not higher"
         if is_pre_vote and node.role.hears_leader(now):
             return "leader is heard"
         if is_pre_vote and now < node.eligibility.promised_until_ms:
             return "promised to elect nobody"
+        if is_pre_vote and node.eligibility.abstains(request):
+            return "own disk may be new"
         if not is_pre_vote and node.vote is not None:
             return "voted for another"
         if not is_pre_vote and node.role.leader is not None:

@@ -4,23 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from copy import copy
+from functools import partial
 from typing import Any
 
 from quorate.raft.changes import Change
 from quorate.raft.driver.requests import STALE
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
-from quorate.raft.errors import NotLeader
-from quorate.raft.events.observer import CampaignWon, Event, FollowerHealth, TransferBegun, TransferEnded
+from quorate.raft.errors import NotLeader, StorageFailed
+from quorate.raft.events.observer import (
+    CampaignWon,
+    Event,
+    FollowerHealth,
+    SnapshotFailed,
+    TransferBegun,
+    TransferEnded,
+)
 from quorate.raft.messages import Append, AppendAccepted, Heartbeat, Message, SnapshotReceived
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 
 from .ages import Ages
+from .answers import PROMISES, Answers, check_form, is_true
 from .evidence import Evidence
 from .health import Health
 from .invariants import Checker
 from .membership_requests import MembershipRequests
-from .reports import Reports, is_true
+from .milestones import HANDLED, OBSERVED, SENT
+from .reports import Reports
 from .rules import Rules
 from .storage_rules import REPORTS, StorageRules
 from .transfers import Transfers
@@ -48,6 +58,8 @@ class Audit:
         self._rules: dict[str, Rules] = {}
         self._unconfigured: set[str] = set()  # the nodes that had no configuration before their last message
         self._reports: dict[str, Reports] = {}
+        self._answers: dict[str, Answers] = {}
+        self._errors: set[tuple[type, int]] = set()  # a sample of them is checked: one of each type and length
         self._storage: dict[str, StorageRules | None] = {}
         self._requests = MembershipRequests(checker.memberships)
         self._transfers = Transfers(timeout_ms)
@@ -58,6 +70,7 @@ class Audit:
             CampaignWon: self._transfers.won,
             TransferBegun: self._transfers.begun,
             TransferEnded: self._transfers.ended,
+            SnapshotFailed: self._snapshot_failed,
             FollowerHealth: self._health.reported,
         }
 
@@ -76,18 +89,33 @@ class Audit:
         if not host.node.configuration.members:
             self._unconfigured.add(host.id)
         self._reports[host.id] = Reports(host)
+        if host.id in self._answers and host.program is None:  # a program's callers may have died with it
+            self._answers[host.id].check_stopped()
+        self._answers[host.id] = Answers(host.id)
         self._ages.started(host)
         self._evidence.started(host)
         self._transfers.started(host)
 
+    def stopped(self, host: Host, error: Exception) -> None:
+        """Check a node that has stopped itself."""
+        check_form(host.id, error)
+        if isinstance(error, StorageFailed):
+            self._reports[host.id].milestones.check()
+
     def sent(self, host: Host, receiver: str, message: Message) -> None:
         self._rules[host.id].sent(receiver, message)
         self._evidence.sent(host, receiver, message)
+        if type(message) in SENT:
+            self._reports[host.id].milestones.sent(receiver, message)
 
     def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None:
         """Pass a mailbox message to a node's `receive`, and check what the node does with it."""
         if host.id in self._unconfigured and host.node.configuration.members:
             self._follow_bootstrap(host)
+        if type(message) in PROMISES:
+            self._answers[host.id].watch(message)
+        elif type(message) in HANDLED:
+            receive = partial(self._reports[host.id].milestones.handle, receive)
         if type(message) is AppendAccepted or type(message) is SnapshotReceived:
             self._health.answers(host, message)
         if type(message) is Append and host.stopping is not None and host.stopping.is_repeat(message):
@@ -112,9 +140,15 @@ class Audit:
 
     def observe(self, host: Host, event: Event) -> None:
         self._reports[host.id].events.append(event)
+        if type(event) in OBSERVED:
+            self._reports[host.id].milestones.observe(event)
         look = self._by_event.get(type(event))
         if look is not None:
             look(host, event)
+
+    def _snapshot_failed(self, host: Host, event: SnapshotFailed) -> None:
+        if storage := self._storage[host.id]:
+            storage.announced(event)
 
     def turn_ended(self, host: Host) -> None:
         """Check a node after a batch. Must run after `Checker.turn_ended`."""
@@ -131,6 +165,9 @@ class Audit:
 
     def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None:
         """Check the error that answers a request."""
+        if (shape := (type(error), len(str(error)))) not in self._errors:
+            self._errors.add(shape)
+            check_form(host.id, error)
         if type(error) is NotLeader and error.leader is None and host.stopping is not None:
             return  # a leader that is stopping takes no more commands
         if not is_true(error, host.node, request, host.node.now - asked_ms):
@@ -144,7 +181,8 @@ class Audit:
 
         def answered(error: Exception | None, result: object) -> None:
             if error is None:
-                assert isinstance(result, tuple)
+                if not isinstance(result, tuple):
+                    raise InvariantError("L5", f"{host.id} answers a stale read without its age: {result!r}")
                 self._ages.told(host, result[1])
             reply(error, result)
 

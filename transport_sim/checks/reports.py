@@ -1,14 +1,12 @@
-"""Checks what a node reports to its runtime against its state: its events, its status and the deadline of its timer."""
+"""Checks a node's events and status against its state, and that its timer is not late (contract O1, O3)."""
 
 from typing import Any
 
-from quorate.raft import errors
 from quorate.raft.driver.server import TypedActor
-from quorate.raft.entries import OVERHEAD_BYTES
 from quorate.raft.events import observer as events
-from quorate.raft.node import Node
 from quorate.transport_sim.world.host import Host
 
+from .milestones import Milestones
 from .step import Step
 
 SAMPLE_EVENTS = 48  # events between two checks, which would take too long after every batch
@@ -19,10 +17,17 @@ class Reports:
 
     def __init__(self, host: Host) -> None:
         self.events: list[Any] = []
-        self._host, self._node, self._require = host, host.node, Step(host.node).require
+        self._host = host
+        self._node = node = host.node
+        self._level = host.level or events.NOTHING
+        self.milestones = Milestones(node, self._level)
+        self._require = Step(node).require
         self._values, self._counts = self._state()
+        self._kinds: set[type] = set()  # of the events so far
         self._campaigns = 0  # those that have begun and not ended
-        self._restore_index = 0  # of the last restore reported
+        self._restore: events.RestoreProgress | None = None  # the last one, until the restore ends
+        self._last_entry = (node.log.last_index, node.log.last_term)
+        self._term = node.term
 
     @property
     def is_due(self) -> bool:
@@ -52,36 +57,87 @@ class Reports:
 
     def check(self) -> None:
         """Raise `InvariantError` if a report is wrong or missing. Call this at the end of a batch."""
-        values, counts = self._state()
-        kinds: list[type | None] = list(map(type, self.events))
+        kinds: list[Any] = list(map(type, self.events))
         latest = dict(zip(kinds, self.events, strict=True))
-        for kind, due in values.items():
-            if events.SnapshotInstalled not in latest:  # which stands for several other events
-                shown = {name: getattr(latest[kind], name) for name in due} if kind in latest else self._values[kind]
-                self._require(shown == due, "reports", "reports {.__name__} with {}, but has {}", kind, shown, due)
-        for (up, down), count in counts.items():
-            missing = count - self._counts[up, down] - kinds.count(up) + kinds.count(down)
-            self._require(not missing, "reports", "miscounts {.__name__} by {}", up, missing)
-        self._check_progress(latest)
-        self._values, self._counts = values, counts
+        if not self._kinds.issuperset(latest):
+            self._check_new_kinds(latest)
+        if self._level >= events.DEBUG:
+            self._check_steps(latest)
+            self._check_totals(kinds, latest)
+            self._check_restore(latest)
         self._check_timer()
         if events.RoleChanged in latest or events.ConfigurationChanged in latest:
             self._check_status()
-        # A vote continues the campaign of its pre-vote.
-        self._campaigns += sum([each.kind != "vote" for each in self.events if type(each) is events.CampaignBegun])
-        self._campaigns -= kinds.count(events.CampaignWon) + kinds.count(events.CampaignLost)
-        self._require(self._campaigns == self._node.role.name.endswith("candidate"), "reports", "miscounts campaigns")
+        for id, peer in () if self._node.leading is None else self._node.leading.progress.items():
+            if peer.has_lost:
+                self.milestones.expect(events.AcknowledgedLost, id)
+        self.milestones.check()
         self.events = []
 
-    def _check_progress(self, latest: dict[Any, Any]) -> None:
-        """Check that each step forward is reported only once, and a restore from its start."""
-        for kind, name in (events.WriteCompleted, "number"), (events.Committed, "index"):
+    def _check_new_kinds(self, latest: dict[Any, Any]) -> None:
+        for kind, event in latest.items():
+            if kind not in self._kinds:
+                self._require(kind.level <= self._level, "O1", "reports {} above the observer's level", event)
+                self._require(self._node.id in repr(event), "O1", "does not name itself in {}", event)
+                self._kinds.add(kind)
+
+    def _check_totals(self, kinds: list[Any], latest: dict[Any, Any]) -> None:
+        """Check that an observer who adds the events up arrives at the node's state."""
+        values, counts = self._state()
+        for kind, due in values.items():
+            if events.SnapshotInstalled not in latest:  # which stands for several other events
+                shown = {name: getattr(latest[kind], name) for name in due} if kind in latest else self._values[kind]
+                self._require(shown == due, "O1", "reports {.__name__} with {}, but has {}", kind, shown, due)
+        for (up, down), count in counts.items():
+            missing = count - self._counts[up, down] - kinds.count(up) + kinds.count(down)
+            self._require(not missing, "O1", "miscounts {.__name__} by {}", up, missing)
+        self._values = values
+        self._counts = counts
+        if events.CampaignBegun in latest:  # a vote continues the campaign of its pre-vote
+            self._campaigns += sum([each.kind != "vote" for each in self._of(events.CampaignBegun)])
+        self._campaigns -= kinds.count(events.CampaignWon) + kinds.count(events.CampaignLost)
+        self._require(self._campaigns == self._node.role.name.endswith("candidate"), "O1", "miscounts campaigns")
+
+    def _of(self, kind: type) -> list[Any]:
+        return [each for each in self.events if type(each) is kind]
+
+    def _check_steps(self, latest: dict[Any, Any]) -> None:
+        """Check that each step forward is reported only once, and that a step back is reported."""
+        log = self._node.log
+        for kind, name in (events.WriteCompleted, "number"), (events.Committed, "index"), (events.Applied, "last"):
             numbers = [self._values[kind][name], *[getattr(each, name) for each in self.events if type(each) is kind]]
-            self._require(len(set(numbers)) == len(numbers), "reports", "repeats {.__name__}: {}", kind, numbers)
-        if events.RestoreProgress in latest:
-            self._restore_index = latest[events.RestoreProgress].index
-        if (restoring := self._node.snapshots.restoring) is not None:
-            self._require(restoring.snapshot.index == self._restore_index, "reports", "does not report its restore")
+            self._require(len(set(numbers)) == len(numbers), "O1", "repeats {.__name__}: {}", kind, numbers)
+        index, term = self._last_entry
+        if index > log.base_index and log.term_at(index) != term:
+            is_reported = events.Truncated in latest or events.SnapshotInstalled in latest
+            self._require(is_reported, "O1", "does not report that it has discarded entry {}", index)
+        self._last_entry = (log.last_index, log.last_term)
+        if self._term < self._node.term and not self._node.outbox.hard_state_is_unstaged:
+            is_reported = any(each.ballot for each in self._of(events.WriteBegun))
+            self._require(is_reported, "O1", "does not report the write of its new term")
+        self._term = self._node.term
+
+    def _check_restore(self, latest: dict[Any, Any]) -> None:
+        """Check that a restore is reported at its start, at every tenth and at its end."""
+        restoring = self._node.snapshots.restoring
+        if restoring is None and self._restore is None and events.RestoreProgress not in latest:
+            return
+        for event in self._of(events.RestoreProgress):
+            before = self._restore
+            if before is None or before.index != event.index:
+                self._require(not event.taken_bytes, "O1", "begins the reports of a restore with {}", event)
+            elif event.taken_bytes == event.size_bytes:
+                self._require(event.size_bytes >= before.size_bytes - 1, "O1", "ends a restore with {}", event)
+            elif event.taken_bytes:
+                self._require(_tenths(event) > _tenths(before), "O1", "reports {} after {}", event, before)
+            self._restore = None if event.taken_bytes == event.size_bytes else event
+        shown = self._restore and (self._restore.index, _tenths(self._restore))
+        due = restoring and (restoring.snapshot.index, _tenths(restoring))
+        self._require(shown == due, "O1", "does not report its restore: the last report was {}", self._restore)
+        if restoring is not None:
+            sizes = [len(content) for stored, content in self._host.disk.snapshots if stored == restoring.snapshot]
+            is_true = all(0 <= restoring.size_bytes - size <= 1 for size in sizes)  # it exceeds what has been taken
+            self._require(is_true, "O1", "reports a restore of {} bytes, not of {}", restoring.size_bytes, sizes)
 
     def _check_timer(self) -> None:
         """A late timer seldom shows, because the next message wakes the actor anyway."""
@@ -98,61 +154,24 @@ class Reports:
             if peer.sent_commit < node.log.applied_index and peer.state == "replicate" and peer.may_send(node.config):
                 due.append(node.now + node.config.commit_delay_ms)
         is_late = any(due_ms is not None and set_ms > max(due_ms, node.now) for due_ms in due)
-        self._require(not is_late, "reports", "sets its timer to {} ms, but has work due at {}", set_ms, due)
+        self._require(not is_late, "O3", "sets its timer to {} ms, but has work due at {}", set_ms, due)
 
     def _check_status(self) -> None:
-        node, status, members = self._node, self._node.status(), self._node.configuration
+        node = self._node
+        members = node.configuration
+        status = node.status()
         parts: list[Any] = [status, *status.followers]
-        own, *peers = ({name: getattr(each, name) for name in each.__slots__} for each in parts)
+        for part in parts:
+            missing = [name for name in part.__slots__ if not hasattr(part, name)]
+            self._require(not missing and part.id in repr(part), "O1", "has an incomplete status: {}", missing)
         leads = status.role == "leader"
-        shown = status.learner, status.witness, bool(status.witness_mode), [peer["id"] for peer in peers]
+        shown = status.learner, status.witness, bool(status.witness_mode), [peer.id for peer in status.followers]
         followers = [id for id in members.members if leads and id != node.id]
         due = node.id in members.learners, node.id in members.witnesses, leads and bool(members.witnesses), followers
-        self._require(shown == due, "reports", "has a status that contradicts its configuration: {}", own)
+        self._require(shown == due, "O1", "has a status that contradicts its configuration: {}", status)
+        if node.identity.removal.was_notified:
+            self.milestones.expect(events.Removed)
 
 
-def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
-    """Judge an error at the moment of the reply.
-
-    Args:
-        request: the command, the membership changes, the target of a transfer, or the consistency of a read.
-        waited_ms: an upper bound on how long the node has had the request, by its clock.
-    """
-    config, log, space, members = node.config, node.log, node.disk_space, node.configuration
-    timeouts = waited_ms / config.election_timeout_ms
-    holds = True
-    match error:
-        case errors.NotLeader():
-            hint = node.role.leader, members.addresses.get(node.role.leader or "")
-            holds = (error.leader, error.address) == hint and node.leading is None
-            holds = holds and isinstance(error, errors.MemberRemoved) == node.identity.removal.is_removed
-        case errors.EntryTooLarge():
-            holds = len(request) == error.size_bytes > error.limit_bytes == config.max_entry_bytes
-        case errors.Overloaded() if "committed commands" in str(error):
-            holds = log.unapplied_bytes == error.pending_bytes > error.limit_bytes == config.max_uncommitted_bytes
-        case errors.Overloaded() if "to be applied" in str(error):
-            holds = log.applied_index < log.last_index
-        case errors.Overloaded():
-            holds = log.pending_bytes == error.pending_bytes > error.limit_bytes - OVERHEAD_BYTES - len(request)
-        case errors.NoSpace():
-            holds = space.is_full and OVERHEAD_BYTES + len(request) == error.size_bytes > error.room_bytes
-        case errors.TransferInProgress():
-            holds = node.transfer is not None and node.transfer.target == error.target
-        case errors.TransferRefused() if request != node.id and members.may_lead(request) and node.transfer is None:
-            holds = node.leading is not None and node.leading.progress[request].says_restoring
-        case errors.TransferRefused() | errors.TransferFailed():
-            holds = request in (None, error.target) and (timeouts >= 1 or "in time" not in str(error))
-        case errors.TermNotCommitted():
-            holds = log.term_at(log.commit_index) != node.term
-        case errors.ChangeInProgress() if error.index:
-            holds = error.index == log.configurations.newest_index and (members.joint or error.index > log.commit_index)
-        case errors.SilentVoters():
-            holds = timeouts >= 1 and error.member in members.members
-        case errors.NotCaughtUp():
-            holds = timeouts >= 10 and error.member != node.id and error.match_index <= error.last_index
-        case errors.TooManyReads():
-            holds = error.pending == error.limit == config.max_pending_reads
-        case errors.ReadFailed():
-            holds = timeouts >= 4 or not str(error).endswith("in time; try again")
-    # A message has two parts: what happened, and why or what to do.
-    return holds and (not isinstance(error, errors.ProposalRefused) or "; " in str(error) or ": " in str(error))
+def _tenths(progress: Any) -> int:
+    return int(10 * progress.taken_bytes // progress.size_bytes)

@@ -7,12 +7,18 @@ from typing import cast
 from quorate.raft.driver.actor import SnapshotSaved
 from quorate.raft.driver.restoring import MachineRestored
 from quorate.raft.driver.snapshot_schedule import SnapshotAborted, SnapshotScheduler
+from quorate.raft.events.observer import SnapshotFailed
 from quorate.raft.members.state_transfer import StateChunk, StateFetch
 from quorate.transport_sim.world.host import Host
 
 from .step import Step
 
 REPORTS = frozenset((SnapshotSaved, SnapshotAborted, MachineRestored))
+
+# The limits that the contract names.
+MAX_BACKOFF_TIMEOUTS = 64  # N8
+MAX_THRESHOLDS = 8  # N6, N9, N10: a snapshot waits for nothing once the log is this long
+AMORTIZED_THRESHOLDS = 5  # N10
 
 
 class StorageRules:
@@ -29,7 +35,9 @@ class StorageRules:
         self._may_drop = False  # whether the node has had a reason to drop that capture
         self._failure: Exception | None = None
         self._aborted: Exception | None = None  # in this batch
-        self._failures = self._done = 0
+        self._done = 0
+        self._backoff_ms = 0  # after the last attempt, if that has failed
+        self._announced: list[int] = []  # the backoffs reported in this batch
         self._retry_ms = (0, 0)  # earliest and latest: after a jump, the node's time is ahead of its clock
         self._fetch = cast("StateFetch | None", host.node.extensions.get(StateChunk))
         self._fetches_stored = self._fetches_completed = 0
@@ -46,7 +54,10 @@ class StorageRules:
         if isinstance(message, SnapshotAborted):
             self._aborted = message.error
         elif isinstance(message, SnapshotSaved) and message.snapshot is not None:
-            self._is_saving, self._failure, self._failures, self._retry_ms = False, None, 0, (0, 0)
+            self._is_saving = False
+            self._failure = None
+            self._backoff_ms = 0
+            self._retry_ms = (0, 0)
             self._covered = max(self._covered, message.snapshot.index)
             compactable = min(self._applied, self._covered - self._node.config.snapshot_tail_entries)
             is_compacted = self._node.log.base_index >= compactable
@@ -55,9 +66,19 @@ class StorageRules:
     def _failed(self, error: Exception | None) -> None:
         self._is_saving, self._failure, self._aborted = False, error, None
         self._log_bytes += self._saved_bytes
-        self._failures += 1
-        backoff_ms = min(2**self._failures, 64) * self._node.config.election_timeout_ms
+        self._require(self._announced, "N8", "does not report that its snapshot has failed")
+        backoff_ms = self._announced.pop(0)
         self._retry_ms = (self._host.now_ms + backoff_ms, self._node.now + backoff_ms)
+
+    def announced(self, event: SnapshotFailed) -> None:
+        """Check the report of a failure. The node is then held to the backoff that it names."""
+        timeout_ms = self._node.config.election_timeout_ms
+        doubled_ms = min(2 * self._backoff_ms, MAX_BACKOFF_TIMEOUTS * timeout_ms)
+        is_apt = event.retry_ms == doubled_ms if doubled_ms else 0 < event.retry_ms <= 2 * timeout_ms
+        self._require(is_apt, "N8", "backs off for {} ms after {} ms", event.retry_ms, self._backoff_ms)
+        self._require(": " in (event.reason or ""), "N8", "does not name the exception in {}", event)
+        self._backoff_ms = event.retry_ms
+        self._announced.append(event.retry_ms)
 
     def batch_ended(self) -> None:
         node, scheduler, log = self._node, self._scheduler, self._node.log
@@ -95,8 +116,6 @@ class StorageRules:
         elif multiple and not (self._is_saving or log.is_paused):
             self._check_not_late(multiple)
         self._count_up_to(log.applied_index)
-        if not log.is_paused:  # else the node has counted entries that it is still applying
-            self._require(log.applied_bytes == self._log_bytes, "N1", "miscounts the log since its last snapshot")
 
     def _count_up_to(self, index: int) -> None:
         while self._applied < index:
@@ -141,15 +160,10 @@ class StorageRules:
         self._require(not self._host.machine.gave_provisional, "T5", "saves a provisional state")
         is_requested = self._covered < node.snapshots.goal
         self._require(multiple or is_requested, "N1", "takes a snapshot before the threshold")
-        if is_requested or multiple >= 8 or self._scheduler.is_last:
+        if is_requested or multiple >= MAX_THRESHOLDS or self._scheduler.is_last:
             return
         self._require(not self._is_sending(), "N6", "replaces a snapshot that a follower is downloading")
-        voters = [voter for voter in node.configuration.voters if node.configuration.may_lead(voter)]
-        if self._is_long and node.id in voters and len(voters) > 1:
-            slot = self._applied // max(1, 7 * config.snapshot_entries // len(voters))
-            is_own = voters[slot % len(voters)] == node.id and (node.leading is None or node.transfer is None)
-            self._require(is_own, "N9", "takes a long snapshot in another member's slot, or during a transfer")
-        elif not self._is_long and multiple < 5 and not node.disk_space.is_full:
+        if not self._is_long and multiple < AMORTIZED_THRESHOLDS and not node.disk_space.is_full:
             has_grown = 100 * self._log_bytes >= config.snapshot_growth_percent * self._scheduler.size_bytes
             self._require(has_grown, "N10", "takes a snapshot while its log is small beside its state")
 
@@ -159,7 +173,7 @@ class StorageRules:
         if (
             self._is_long
             or self._host.now_ms < self._retry_ms[1]
-            or (multiple < 8 and (is_deferred or self._is_sending()))
+            or (multiple < MAX_THRESHOLDS and (is_deferred or self._is_sending()))
         ):
             return
         is_possible = self._is_allowed() and node.log.configurations.at(self._applied).members

@@ -122,7 +122,7 @@ class Host:
     # CPython reads the attributes of an object more slowly once it has 30 of them outside of slots.
     __slots__ = ("__dict__", "_clock", "_rng", "_world", "actor", "disk", "id", "machine", "node", "sessions", "starts")
 
-    level = DEBUG
+    level: int | None = DEBUG
 
     node: Node
     machine: Machine
@@ -674,6 +674,7 @@ class Host:
         return failing_snapshot(content, rng.between(0, len(content)))
 
     def node_failed(self, error: Exception) -> None:
+        self._world.audit.stopped(self, error)
         self.actor = None
         self.changes += 1
         self.abandon_work()
@@ -764,6 +765,7 @@ class Audit(Protocol):
     """Checks each step of a node, and its replies."""
 
     def started(self, host: Host, snapshots: SnapshotScheduler | None) -> None: ...
+    def stopped(self, host: Host, error: Exception) -> None: ...
     def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None: ...
     def delivered(self, host: Host, message: Message) -> None: ...
     def read(self, host: Host, consistency: str, reply: Reply) -> Reply: ...

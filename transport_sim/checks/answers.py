@@ -1,0 +1,138 @@
+"""Checks that a node answers each request once, and that its errors are true and complete (contract C2, O2)."""
+
+import re
+from copy import copy
+from functools import cache
+from typing import Any
+
+from quorate.raft import errors
+from quorate.raft.driver import requests
+from quorate.raft.entries import OVERHEAD_BYTES
+from quorate.raft.node import Node
+from quorate.transport_sim.world.checker_state import InvariantError
+
+PROMISES = {
+    requests.Propose: "C2",
+    requests.ProposeAll: "C2",
+    requests.Read: "L1",
+    requests.ReadAll: "L1",
+    requests.Backup: "N12",
+    requests.TransferLeadership: "L3",
+    requests.ChangeMembership: "M1",
+}
+"""The promise that demands an answer to each kind of request."""
+
+
+class Answers:
+    """The requests that one node has taken from its mailbox, and has yet to answer."""
+
+    def __init__(self, id: str) -> None:
+        self._id = id
+        self._open: dict[object, set[int]] = {}  # with the positions of their unanswered commands or queries
+
+    def watch(self, request: Any) -> None:
+        """Wrap the callback of a request that the node is about to handle."""
+        kind = type(request)
+        reply = request.reply
+        count = len(request.commands if kind is requests.ProposeAll else getattr(request, "queries", [request]))
+        unanswered = self._open[request] = set(range(count))
+
+        def answered(error: Exception | None, result: object, *span: int) -> None:
+            positions = range(*span) if span else range(count)
+            if not unanswered.issuperset(positions):
+                raise InvariantError(PROMISES[kind], f"{self._id} answers a {kind.__name__} twice: {error or result!r}")
+            unanswered.difference_update(positions)
+            if not unanswered:
+                self._open.pop(request, None)
+            reply(error, result, *span)
+
+        request.reply = answered
+
+    def check_stopped(self) -> None:
+        """Check a node that has stopped. Callers in its own process would otherwise wait forever."""
+        for kind in map(type, self._open):
+            raise InvariantError(PROMISES[kind], f"{self._id} has stopped without answering a {kind.__name__}")
+
+
+def check_form(id: str, error: Exception) -> None:
+    """Check that an error of the core explains itself, and is as documented, also in another process."""
+    kind = type(error)
+    if getattr(errors, kind.__name__, None) is not kind:
+        return
+    twin = copy(error)  # as `pickle` would
+    if kind.__module__ != "quorate" or (str(twin), vars(twin)) != (str(error), vars(error)):
+        raise InvariantError("O2", f"{error!r} of {id} would be another error in another process")
+    if missing := [name for name in _documented(kind) if not hasattr(error, name)]:
+        raise InvariantError("O2", f"{error!r} of {id} lacks the documented attributes {missing}")
+    if "__init__" in vars(kind) and not (len(error.args) == 1 and re.search("[;:] ", str(error))):
+        raise InvariantError("O2", f"{error!r} of {id} names neither a cause nor a remedy")
+    if isinstance(error, errors.NotLeader):
+        _check_words(id, error, {f"to {error.leader}": bool(error.leader), f"at {error.address}": bool(error.address)})
+    elif isinstance(error, errors.MachineDiffers) and error.name == error.own_name:
+        _check_words(id, error, {"upgrade": error.newest < error.version, "oldest": error.version < error.oldest})
+        _check_words(id, error, {f"{error.oldest} to {error.newest}": error.oldest < error.newest})
+    elif isinstance(error, errors.MachineDiffers) and error.name:
+        has_store = "KeyValue" in (error.name, error.own_name)
+        is_renamed = bool(error.own_name) and not has_store
+        _check_words(id, error, {"--machine": True, " store ": has_store, "renamed": is_renamed})
+
+
+def _check_words(id: str, error: Exception, applies: dict[str, bool]) -> None:
+    for words, is_apt in applies.items():
+        if (words in str(error)) != is_apt:
+            raise InvariantError("O2", f"{error!r} of {id} should {'' if is_apt else 'not '}say {words!r}")
+
+
+@cache
+def _documented(kind: type) -> list[str]:
+    """Return the attributes that the docstrings of a class and its bases list."""
+    sections = "".join((base.__doc__ or "").partition("Attributes:")[2] for base in kind.__mro__)
+    return [name for names in re.findall(r"^ +(\w+(?:, \w+)*): ", sections, re.MULTILINE) for name in names.split(", ")]
+
+
+def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
+    """Judge an error at the moment of the reply.
+
+    Args:
+        request: the command, the membership changes, the target of a transfer, or the consistency of a read.
+        waited_ms: an upper bound on how long the node has had the request, by its clock.
+    """
+    config, log, space, members = node.config, node.log, node.disk_space, node.configuration
+    timeouts = waited_ms / config.election_timeout_ms
+    holds = True
+    match error:
+        case errors.NotLeader():
+            hint = node.role.leader, members.addresses.get(node.role.leader or "")
+            holds = (error.leader, error.address) == hint and node.leading is None
+            holds = holds and isinstance(error, errors.MemberRemoved) == node.identity.removal.is_removed
+        case errors.InvalidCommand():
+            holds = type(request) is not bytes
+        case errors.EntryTooLarge():
+            holds = len(request) == error.size_bytes > error.limit_bytes == config.max_entry_bytes
+        case errors.Overloaded() if "committed commands" in str(error):
+            holds = log.unapplied_bytes == error.pending_bytes > error.limit_bytes == config.max_uncommitted_bytes
+        case errors.Overloaded() if "to be applied" in str(error):
+            holds = log.applied_index < log.last_index
+        case errors.Overloaded():
+            holds = log.pending_bytes == error.pending_bytes > error.limit_bytes - OVERHEAD_BYTES - len(request)
+        case errors.NoSpace():
+            holds = space.is_full and OVERHEAD_BYTES + len(request) == error.size_bytes > error.room_bytes
+        case errors.TransferInProgress():
+            holds = node.transfer is not None and node.transfer.target == error.target
+        case errors.TransferRefused() if request != node.id and members.may_lead(request) and node.transfer is None:
+            holds = node.leading is not None and node.leading.progress[request].says_restoring
+        case errors.TransferRefused() | errors.TransferFailed():
+            holds = request in (None, error.target) and (timeouts >= 1 or "in time" not in str(error))
+        case errors.TermNotCommitted():
+            holds = log.term_at(log.commit_index) != node.term
+        case errors.ChangeInProgress() if error.index:
+            holds = error.index == log.configurations.newest_index and (members.joint or error.index > log.commit_index)
+        case errors.SilentVoters():
+            holds = timeouts >= 1 and error.member in members.members
+        case errors.NotCaughtUp():
+            holds = timeouts >= 10 and error.member != node.id and error.match_index <= error.last_index
+        case errors.TooManyReads():
+            holds = error.pending == error.limit == config.max_pending_reads
+        case errors.ReadFailed():
+            holds = timeouts >= 4 or not str(error).endswith("in time; try again")
+    return holds
