@@ -16,6 +16,7 @@ from .revocations import REVOCATIONS_SECTION
 from .session_commands import (
     HEADER_BYTES,
     MACHINE,
+    MACHINE_LEVEL,
     PLAIN,
     SCHEMA,
     SESSION,
@@ -262,7 +263,8 @@ class FirstMachine(SnapshotSessionMachine):
         """Serialize the state; until the machine is added, as a member without one does."""
         if self.store_only is None:
             return super().snapshot()
-        self._undo = None  # below feature level 4 the members never agree, and the entries must not pile up
+        if self.store_only._level < MACHINE_LEVEL:
+            self._undo = None  # the members never agree at this level, and the entries must not pile up
         return self.store_only.snapshot()
 
     def restore(self, chunks: "Iterable[bytes]") -> None:

@@ -8,7 +8,7 @@ from quorate.raft.errors import MachineDiffers, ReadFailed
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.machine_version import MachineVersion
-from quorate.raft.machines.session_commands import in_session, plain, register, set_schema
+from quorate.raft.machines.session_commands import compare, in_session, plain, register, set_schema
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 from quorate.raft.machines.side_store import SideStore, new_store
@@ -44,8 +44,9 @@ def test_retry_across_the_addition_gets_the_first_reply():
         assert each.side.store.items() == [(b"key", b"value")]
 
 
-def test_log_whose_first_leader_lacked_the_machine_replays_as_before():
-    log = [register(), plain(PUT), in_session(1, 1, 1, SET), IS_FLAGS, plain(PUT)]
+@pytest.mark.parametrize("meanwhile", [[], [compare()]], ids=["at once", "after a comparison"])
+def test_log_whose_first_leader_lacked_the_machine_replays_as_before(meanwhile):
+    log = [register(), plain(PUT), in_session(1, 1, 1, SET), *meanwhile, IS_FLAGS, plain(PUT)]
     sessions = replica()
     before = SnapshotSessionMachine(Flags(), SessionLimits(), side=SideStore(new_store()))
     apply(sessions, log)
