@@ -64,6 +64,7 @@ from .neighbour import draw_neighbour
 from .recovery import MAX_RECOVERY_S, Recovery
 from .result import COUNTED, Result, SimulationFailed, Violation
 from .setting import draw_setting, set_power_loss
+from .unwrapped.stories import play_story
 from .user_test import UserTest, checked_jobs, checked_kinds, checked_run
 
 if TYPE_CHECKING:
@@ -449,6 +450,8 @@ class Simulation:
             self.deploys.diverge(recovery.settled)
         elif not self._user_test and self._kinds == KINDS:
             diverge(self.cluster, recovery.settled)
+        if not self._user_test and self._kinds == KINDS:
+            self.cluster.record(play_story(self.seed))
 
     def close(self) -> None:
         """Stop every node."""
