@@ -396,6 +396,7 @@ class Lifecycle:
         try:
             background.call(self._stop, timeout_s)
         except background.Late:
+            background.spawn(self.started().end)  # if the thread is blocked, the call above will never begin
             logger.error(
                 "member {} did not stop within {:g} s; check its disk and its state machine",
                 self.settings.name,
