@@ -14,18 +14,21 @@ from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
+from tests.workers.apps import Apps
 from tests.workers.guests import Guests
 from tests.workers.programs import Calls, Increments, Jobs, Leases
 from tests.workers.queues import Queues
 from tests.workers.schedules import Schedules
 from tests.workers.visitors import Visitors
-from tests.workers.workers import Workers
+from tests.workers.workers import Untyped, Workers
 
 WORKLOADS = {
     each.__name__.lower(): each
     for each in (
         Workers,
         Visitors,
+        Apps,
+        Untyped,
         Guests,
         Calls,
         Increments,
@@ -46,6 +49,8 @@ def simulation(seed, *workloads):
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
         return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+    if workloads == (Workers, Apps):  # its drills need a single member, and take most of the time
+        return Simulation(seed, 1, seconds=1, workloads=workloads)
     if Replicas in workloads:
         return Simulation(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
     if Releases in workloads:

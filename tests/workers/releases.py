@@ -1,6 +1,6 @@
 """The releases of a typed machine that the workers reload, and those that their members must refuse."""
 
-from quorate import Machine, command
+from quorate import Machine, command, query
 
 
 class First(Machine):
@@ -11,6 +11,10 @@ class First(Machine):
     def add(self) -> int:
         self.count += 1
         return self.count
+
+    @query
+    def share(self, parts: int) -> int:
+        return self.count // parts
 
 
 class Second(First):
@@ -25,6 +29,10 @@ class Third(First):
     def add(self) -> int:
         self.count -= -1
         return self.count
+
+    @query
+    def is_even(self) -> bool:
+        return self.count % 2 == 0
 
 
 class Breaking(First):

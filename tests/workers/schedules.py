@@ -12,9 +12,10 @@ from unittest.mock import patch
 from quorate.member.schedule import POLICIES, Schedule
 from quorate.member.sharing import owner
 from quorate.member.ticks import claim, scheduler
+from quorate.member.ticks.board import TOKEN
 from quorate.member.ticks.runner import Ticks
 from quorate.member.timetables import Every
-from quorate.raft.machines import kv_commands
+from quorate.raft.machines import kv_commands, kv_ranges
 from quorate.runtime.schedules import PREFIX, Progress
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
@@ -69,6 +70,7 @@ class Schedules(Workload):
         self._readings = set()  # each worker's latest due tick, whenever it has read its clock
         self._jumped_s = 0
         self._highest_token = 0
+        self._stored_token = None
         self._leads = {}
         self._special = None  # what a step has the ticks of "common" do instead
         begins_below_level = rng.happens(0.15)
@@ -238,7 +240,15 @@ class Schedules(Workload):
             for name in self._declared.get(worker, ["common"]):
                 if max(self._ended(name), default=0) <= self._ending_ms:
                     return f"the schedule {name} has not caught up"
-        return None
+        return self._why_token_changes()
+
+    def _why_token_changes(self):
+        leader = self.service.cluster.leader()
+        if leader is None or leader.is_witness:
+            return "no member with a store leads"
+        before = self._stored_token
+        _, self._stored_token, _ = leader.machine.store.read(kv_ranges.between(TOKEN, TOKEN + b"\0", 1)).value
+        return before != self._stored_token and "the shared token is written again and again"
 
     def check(self):
         for name, runs in self._runs.items():

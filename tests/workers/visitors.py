@@ -85,6 +85,8 @@ class Visitors(Workers):
         launches = site.launches
         visitor = self._visit(site)
         service.settle()
+        if visitor.is_alive and visitor.release is Retyped and not visitor.is_guest:
+            raise InvariantError("H11", f"{visitor} has started, although the schema refuses its class")
         service.pause()
         if visitor.is_alive:
             visitor.close()

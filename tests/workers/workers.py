@@ -255,3 +255,11 @@ class Workers(Workload):
     def check(self):
         if self._launches != [site.launches for site in self.service.deployed_sites]:
             raise InvariantError("H11", "a member is handed over without a reason")
+
+
+class Untyped(Workload):
+    """After `Workers`, replaces their machine with one that is not typed, whose copies are restored in one piece."""
+
+    @classmethod
+    def prepare(cls, plan, rng):
+        plan.machine = None

@@ -277,6 +277,9 @@ class Worker:
         self.loop.call_soon(self._freeze)
 
     def close(self) -> None:
+        self._begin_close()  # steps name this method through the class, so subclasses override the other
+
+    def _begin_close(self) -> None:
         async def close() -> None:
             self.calls._dispatcher.stop_workers()
             await self.jobs.stop()
@@ -471,8 +474,9 @@ class SimRendezvous:
 
     def close(self) -> None:
         self.roster.withdraw()
-        self._worker.loop.call_next(self._worker.check_released)
-        self._worker.loop.call_next(self._worker.on_over)
+        if self._worker.lifecycle.process is not None:  # otherwise its start raises
+            self._worker.loop.call_next(self._worker.check_released)
+            self._worker.loop.call_next(self._worker.on_over)
 
     def _check_may_own(self) -> None:
         worker = self._worker

@@ -1,0 +1,210 @@
+"""Drills for schedules (H13). See `apps.py`."""
+
+from functools import partial
+from unittest.mock import patch
+
+from quorate.member.ticks.board import OFFERS, TOKEN
+from quorate.queues import hooks
+from quorate.runtime.schedules import PREFIX, Progress
+from quorate.transport_sim.workloads.member_ports import JobFailed
+from tests.workers import drills
+from tests.workers.drills import WAITING, pick, stalled
+from tests.workers.program import GRACE_S, INTERVAL_S, WARN_AFTER_S
+from tests.workers.threads import sleep
+
+DRILLS = []
+drill = partial(drills.drill, drills=DRILLS)
+
+
+def next_run(apps, behaviour=lambda app, tick: None, seconds=8):
+    """Have the next call of the scheduled function behave in this way; return its app and its tick as it begins."""
+    position = len(apps.runs)
+    apps.next_ticks.append(behaviour)
+    apps.service.expect("H13", lambda: apps.next_ticks and "no tick begins", seconds)
+    app, tick, _ = apps.runs[position]
+    return app, tick
+
+
+def check_attempts(apps, app, tick, *allowed):
+    """Wait for a later tick, and check the `attempt` of each run of this one."""
+    apps.service.expect("H13", lambda: apps.runs[-1].tick.at <= tick.at and f"nothing follows {tick}", 15)
+    attempts = [run.tick.attempt for run in apps.runs if run.tick.at == tick.at]
+    app.require("H13", attempts in allowed, f"has begun {tick}, whose attempts are {attempts} instead of {allowed}")
+
+
+def stored(app):
+    return Progress.decode(app.call(app.member.get, PREFIX + b"report"))
+
+
+def _raise(*_):
+    raise JobFailed
+
+
+def _poll(app, tick):
+    while not tick.lost.wait(0.05):
+        pass
+
+
+@drill("rolling-restart")
+def stop_during_ticks(apps, site):
+    """A close waits for a tick, and gives it back if that takes too long."""
+    behaviours = [
+        (lambda app, tick: sleep(GRACE_S / 2), GRACE_S / 3, GRACE_S / 2, [1]),
+        (_poll, GRACE_S - 0.1, GRACE_S, [1, 1]),
+        (lambda app, tick: tick.lost.wait(), 0, 0.3, [1, 1]),
+        (lambda app, tick: _raise(sleep(0.3)), 0.2, 0.3, [1, 1]),
+        (lambda app, tick: sleep(GRACE_S + 2), GRACE_S, GRACE_S + 1.3, [1, 1]),
+    ]
+    for behaviour, least_s, most_s, attempts in site.service.step_rng.shuffle(behaviours)[:3]:
+        app, tick = next_run(apps, behaviour)
+        handover_s = 2.5 if app is app.site.holder else 0.5
+        exits = pick(site, (False, False, True))
+        with app.within("H13", most_s + handover_s, "a stop during a tick", at_least=least_s):
+            app.call(app.run_exit_handlers if exits else app.close_member)
+        if exits:
+            app.vanish()
+            app.site.start()
+        else:
+            app.call(app.reopen)
+        check_attempts(apps, app, tick, attempts)
+        apps.recover(4)
+    apps.log.discard("the job report raised JobFailed")
+
+
+@drill("rolling-restart")
+def close_from_a_tick(apps, site):
+    """A tick that closes its own member is cut off, and a warning follows if that goes on."""
+
+    def close(app, tick):
+        with app.within("H13", 4, "a close from a tick"):
+            app.host_loop.call_now(app.close_member)
+        app.spawn(app.reopen)
+
+    with apps.log.expecting("H13", "has been cut off 2 times", 1, 2):
+        app, tick = next_run(apps, close)
+        next_run(apps, close)
+        check_attempts(apps, app, tick, [1, 1, 1])
+
+
+@drill("crash")
+def fail_ticks(apps, site):
+    """An exception finishes a tick, but a lack of threads does not."""
+    with apps.log.expecting("H13", "the job report raised JobFailed"):
+        app, tick = next_run(apps, _raise)
+        site.service.run(0.4)
+    app.require("H13", stored(app).has_failed, "does not record a failed tick")
+    cleaned = []
+    with (
+        apps.log.expecting("H13", "the job report raised JobFailed"),
+        patch.multiple(hooks, _before=[_raise], _after=[cleaned.append]),
+    ):
+        site.service.run(INTERVAL_S)
+    app.require("H13", cleaned and apps.runs[-1].tick is tick, "skips a hook, or runs a tick whose hook has failed")
+    with apps.log.expecting("H13", "will be tried again"):
+        app.refused_threads.append("report")
+        app, tick = next_run(apps)
+    check_attempts(apps, app, tick, [1])
+    app.require("H13", not stored(app).has_failed, "does not record a successful tick")
+
+
+@drill("pause")
+def prolong_a_tick(apps, site):
+    """A tick outlasts its lease's time to live. Meanwhile, another schedule is due that nobody declares."""
+    app = site.holder
+    orphan = Progress("every 5 s", apps.wall_ms())
+    app.call(app.member.put, PREFIX + b"orphan", orphan.encode())
+    app.call(app.member.put, PREFIX + b"later", orphan._replace(next_ms=orphan.next_ms + 10**6).encode())
+    with (
+        apps.log.expecting("H13", "the schedule 'orphan' was due"),
+        apps.log.expecting("H13", f"of the schedule report is still running after {WARN_AFTER_S:g} s"),
+    ):
+        app, tick = next_run(apps, lambda app, tick: tick.lost.wait(9))
+        site.service.run(WARN_AFTER_S - 0.1)
+        app.require("H13", not (apps.log.count("still running") or apps.log.count("was due")), "warns too early")
+        progress = stored(app)
+        app.require("H13", progress.is_running and progress.attempts == 1, f"runs {tick}, but stores {progress}")
+        check_attempts(apps, app, tick, [1])
+    app.call(app.member.delete, PREFIX + b"orphan")
+
+
+@drill("pause")
+def stall_a_tick(apps, site):
+    """Another process takes a tick from one that is stalled, and fences it off."""
+    tokens = []
+
+    def hold(app, tick):
+        tokens.append(tick.token)
+        tick.lost.wait()
+
+    site.start()
+    apps.recover(3)
+    app, tick = next_run(apps, hold)
+    with stalled(app):
+        next_run(apps, lambda app, tick: tokens.append(tick.token), 10)
+        app.require("H13", app.program.tick is None, "has not seen the loss of a tick that another process runs")
+    app.require("H13", tokens[0] < tokens[1], f"is not fenced off: the tokens are {tokens}")
+    apps.recover(6)
+    app.close()
+    for words in ("does not answer", "is still running", WAITING):
+        apps.log.discard(words)
+
+
+@drill("pause")
+def interrupt_the_store(apps, site):
+    """The member is silent for longer than a request waits, as a tick is claimed or recorded."""
+    service = site.service
+    behaviours = [lambda app, tick: None, lambda app, tick: sleep(1.2), lambda app, tick: sleep(tick.token and 1.2)]
+    app, tick = next_run(apps, pick(site, behaviours))
+    service.run((-apps.wall_ms() % (1000 * INTERVAL_S) - 10) / 1000)
+    with apps.log.expecting("H13", WAITING, 1, 2 * len(service.workers)):
+        site.host.pause(7_000_000)
+        service.run(7)
+    check_attempts(apps, app, tick, [1], [1, 1], [1, 2])
+    apps.recover(10)
+    for words in (WAITING, "was due at"):
+        apps.log.discard(words)
+
+
+@drill("bit-rot")
+def overwrite_the_keys(apps, site):
+    app = site.holder
+    for key in (TOKEN, OFFERS + b"stray", PREFIX + b"stray", PREFIX + b"report"):
+        app.call(app.member.put, key, pick(site, (b"", b"\xff", b"[]", b"-5 1", b"%d 1" % 2**60)))
+    next_run(apps, lambda app, tick: sleep(0.3))
+    app.call(app.member.delete, PREFIX + b"report")
+    tokens = []
+    site.service.run(1)
+    app, _ = next_run(apps, lambda app, tick: tokens.append(tick.token))
+    app.require("H13", tokens == [max(apps.tokens)], f"has a tick with {tokens}, which is not the token of the jobs")
+
+
+@drill("clock-jump")
+def correct_the_clock(apps, site):
+    next_run(apps)
+    site.service.run(0.4)
+    with apps.log.expecting("H13", "the clock has gone back"):
+        apps.offset_ms -= 4 * 3_600_000
+        next_run(apps, seconds=4)
+    apps.offset_ms = 0
+
+
+@drill("rolling-restart")
+def stay_idle(apps, site):
+    """Between two ticks, a service writes nothing, and does little."""
+    service = site.service
+    service.run(2)
+    app, _ = next_run(apps)
+    service.run(0.4)
+    store = site.host.machine.store
+    revision = store.revision
+    events = service.scheduler.events
+    service.run(0.4)
+    events = service.scheduler.events - events
+    app.require("H13", store.revision == revision, "writes between two ticks")
+    app.require("H2", events < 100 * len(service.workers), f"is in an idle service that has {events} events in 0.4 s")
+    other = next(each for each in site.workers if each is not app)
+    offers = other.call(lambda: [each.key for each in other.member.scan(OFFERS + site.host.id.encode())])
+    app.require("H13", len(offers) == 1, f"has offered to run a schedule, which has the offers {offers}")
+    app.call(app.close_member)
+    app.require("H13", not any(other.call(other.member.get, key) for key in offers), "leaves its offer behind")
+    app.call(app.reopen)
