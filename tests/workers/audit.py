@@ -53,7 +53,7 @@ def _leftovers(worker):
     copy = attachment.copy
     if copy is not None and copy.queued_bytes and not copy.unapplied:
         yield "a count of entries that it has applied"
-    if attachment._download is not None or attachment._is_throttled:
+    if attachment._download is not None:
         yield "a snapshot in flight"
     if process.owner is not None:
         yield from _leftovers_of_owner(process.owner, len(worker.service.sites))

@@ -10,7 +10,7 @@ from quorate.actors.errors import AlreadyRunning, Unavailable
 from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.member import launcher, lifecycle, metrics
 from quorate.member.errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
-from quorate.member.sharing import copies, owner
+from quorate.member.sharing import attachment, copies, owner
 from quorate.raft.errors import LastVoter, OutcomeUnknown, ReadFailed, UsageError
 from quorate.transport_sim.service.workload import Step
 from quorate.transport_sim.world.machine import addressed
@@ -76,6 +76,10 @@ def paused(site, seconds):
     service.run(until_s - service.now_s())
 
 
+def until_copied(site):
+    site.service.expect("H9", lambda: [f"{each} has no copy" for each in site.workers if not each.process.replica()], 3)
+
+
 def job_holder(service):
     (app,) = [each for each in service.workers if each.program.lead is not None]
     return app
@@ -130,6 +134,7 @@ def exit_interpreter(apps, site):
 def take_over(apps, site):
     app = attached(site)
     old = site.holder
+    until_copied(site)
     old.kill()
     with app.within("H4", 0, "a local read during a takeover"):
         app.call(app.member.local_store.get, NEWS)
@@ -361,6 +366,7 @@ def stall_the_owner(apps, site):
     app = attached(site)
     holder = site.holder
     pid = f"(pid {holder.pid})"
+    until_copied(site)
     app.require("H9", app.call(metrics.scrape, app.process) is not None, "gets no metrics from its owner")
     with outsider(site, start_timeout=5, is_bare=True) as reader:
         reader.call(reader.open)
@@ -541,23 +547,67 @@ def forget_a_shell(apps, site):
     apps.log.discard(HELD_UP)
 
 
+@drill("pause")
+def slow_a_restore(apps, site):
+    """A slow restore queues few chunks, and needs one snapshot however the log is compacted."""
+    service = site.service
+    holder = site.holder
+    holder.call(holder.member.put, "large", bytes(8000))
+    with (
+        patch.object(copies, "MESSAGE_BYTES", 200),
+        patch.object(attachment, "MAX_QUEUED_BYTES", 400),
+    ):
+        for _ in range(25):
+            add(holder)
+        app = site.start()
+        with patch.object(app.loop, "in_thread", partial(_slowly, app)):
+            service.expect("H9", lambda: not app.process.attachment._download and f"{app} gets no snapshot", 1)
+            service.run(0.1)
+        queued = len(app.process.attachment._download._chunks)
+        app.require("H9", queued < 15, f"queues {queued} chunks")
+        for _ in range(25):
+            add(holder)
+        service.expect("H9", lambda: not app.process.attachment.readable and f"the copy of {app} lags", 2)
+    served = _served(app)
+    app.require("H9", served._feed._number == 1, f"needs {served._feed._number} snapshots")
+    app.kill()
+    service.run(0.05)
+    holder.require("H9", served._feed is None, f"keeps entries for {app}, which is gone")
+    holder.call(holder.member.delete, "large")
+
+
+def _served(app):
+    """Return an attached app as its owner sees it."""
+    (served,) = [each for each in app.site.holder.process.owner.attached if each._pipe.peer_pid == app.pid]
+    return served
+
+
+async def _slowly(app, function):
+    await app.loop.sleep(1)
+    return function()
+
+
 @drill("disk-error")
 def corrupt_a_copy(apps, site):
     app = attached(site)
-    site.service.expect("H9", lambda: app.process.attachment.readable is None and f"{app} has no copy", 2)
+    until_copied(site)
     with apps.log.expecting("H9", "has diverged"):
         app.process.attachment.copy.machine.inner.count += 100
         add(site.holder)
         site.service.run(1)
     _check_has_no_copy(app)
-    site.holder.close()  # it tries again with the next owner
+    old = site.holder
+    old.close()
+    site.service.expect("H10", lambda: old.is_alive and f"{old} has not closed", 4)
+    apps.recover(3)
+    until_copied(site)  # it tries again with the next owner
 
 
 @drill("disk-error")
 def fail_restores(apps, site):
     """A process tries a second snapshot, but no third."""
     restore = copies.Copy.restore
-    site.service.run(1)  # for the restores in flight
+    until_copied(site)
     for times in (1, 2):
         errors = [MemoryError()] * times
 
@@ -579,7 +629,7 @@ def fail_restores(apps, site):
 
 @drill("disk-error")
 def fail_a_snapshot(apps, site):
-    site.service.run(1)  # for the restores in flight
+    until_copied(site)
 
     def damaged():
         yield b"x"
@@ -604,8 +654,7 @@ def _check_has_no_copy(app):
     app.require("H9", total == site.host.machine.inner.count, f"reads a total of {total}")
     app.require("H9", app.process.attachment.copy is None, "keeps a copy that has failed")
     app.require("H9", app.call(app.member._state.recent_store, 5) is None, "has a store without a copy")
-    (served,) = [each for each in site.holder.process.owner.attached if each._pipe.peer_pid == app.pid]
-    app.require("H9", served._feed is None, "gets entries without a copy")
+    app.require("H9", _served(app)._feed is None, "gets entries without a copy")
 
 
 def leave(apps, site):

@@ -73,7 +73,7 @@ class Schedules(Workload):
         self._stored_token = None
         self._leads = {}
         self._special = None  # what a step has the ticks of "common" do instead
-        begins_below_level = rng.happens(0.15)
+        begins_below_level = rng.happens(0.3)
         self._is_fenced = rng.happens(0.5) and not begins_below_level  # tenures may overlap (H7)
         self._level = owner.TICK_LEASE_LEVEL
         service.enter_context(patch.object(owner, "TICK_LEASE_LEVEL", 1000 if begins_below_level else self._level))
@@ -168,7 +168,15 @@ class Schedules(Workload):
         service.expect("H13", why_not_over, 60)
 
     def finish(self):
+        if self._is_below_level:
+            runs = self._runs["common"]
+            before = len(runs)
+            self.service.expect("H13", lambda: len(runs) == before and "no tick begins below feature level 7")
         owner.TICK_LEASE_LEVEL = self._level
+
+    @property
+    def _is_below_level(self):
+        return self._level < owner.TICK_LEASE_LEVEL
 
     # Programs
 
@@ -198,6 +206,9 @@ class Schedules(Workload):
             run.token = tick.token
         service.log(f"{worker} runs {name} {run.at_ms - START_MS}: attempt {tick.attempt}, token {run.token}")
         self._check_start(run)
+        lead = worker.jobs.current_lead() if self._is_below_level else None
+        if self._is_below_level and (lead is None):
+            raise InvariantError("H13", f"below feature level 7, {run} begins without its tenure")
         self._runs[name].append(run)
         seconds = 0 if service.is_ending else rng.pick((0, 0, 0.05, 0.05, 0.3, 1.1, 2))
         is_complete = True
@@ -208,6 +219,8 @@ class Schedules(Workload):
             is_complete = not await tick.lost.wait(seconds)
         else:
             await worker.loop.sleep(seconds)
+        if lead is not None and lead.lost and not run.is_lost:
+            raise InvariantError("H13", f"below feature level 7, {run} outlasts its tenure")
         if run.token is not None and not self._write(run.token):
             service.seen["ticks that are fenced off"] += 1
             is_complete = False
