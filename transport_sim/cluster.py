@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import marshal
-import sys
 from collections.abc import Callable
 from functools import cache
 from operator import attrgetter
@@ -20,6 +19,7 @@ from quorate.raft.messages import Message
 from quorate.transport_sim.checks.audit import Audit
 from quorate.transport_sim.checks.clusters import ChainsOfClusters, Checks, ChecksByCluster
 from quorate.transport_sim.checks.committed import NOTHING, InheritedState
+from quorate.transport_sim.checks.conditions import Conditions
 from quorate.transport_sim.checks.coverage import Coverage
 from quorate.transport_sim.checks.invariants import Checker
 from quorate.transport_sim.checks.levels import Levels
@@ -32,6 +32,7 @@ from quorate.transport_sim.checks.tenures import TenureChecker
 from quorate.transport_sim.traces.recording import Line, Recorder
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.cluster_setting import Setting
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.failures import as_violation
 from quorate.transport_sim.world.host import Host, World
 from quorate.transport_sim.world.loop import SimLoop
@@ -104,7 +105,7 @@ class Cluster:
             ChainsOfClusters() if setting.may_split else None,
             setting.may_bootstrap,
         )
-        self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver)
+        self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver, self.timeout_us // 4)
         self.situations = Situations()
         self.hosts: list[Host] = []
         self.levels = Levels(self.hosts)
@@ -113,7 +114,7 @@ class Cluster:
         self.audit = Audit(
             lambda: self.scheduler.now_us, self.hosts, self.checker, config.election_timeout_ms, longest_pause_ms
         )
-        self.liveness = Liveness(self.scheduler, self.network, self.hosts, self.checker, config, self.situations)
+        self.liveness = Liveness(Conditions(self.scheduler, self.network, self.hosts, self.timeout_us), self.situations)
         self.checks = ChecksByCluster(
             Checks(self.checker, self.levels, self._removals, self.tenures, self.audit),
             self.hosts,
@@ -137,6 +138,7 @@ class Cluster:
             turn_ended=self._turn_ended,
             record=self._record_sent,
             role_changed=lambda host, role: self.role_changed(host, role),
+            hands_over=self.liveness.stability.observe,
             broke=self.report_failure,
             storage_failed=lambda host: self.storage_failed(host),
             coverage=Coverage(self.hosts, self.situations, config.election_timeout_ms),
@@ -156,7 +158,10 @@ class Cluster:
         self._removals = self.checks.router("removals")
         self.tenures = self.checks.router("tenures")
         self.audit = self.checks.router("audit")
-        self.liveness.due_us = sys.maxsize  # members of other clusters are neither up nor down, so P1 says nothing
+
+    def _may_be_split(self) -> bool:
+        """Whether hosts that may form several clusters have formed none yet, or more than one."""
+        return self.setting.may_split and len(self.checks.by_id.keys() - {0}) != 1
 
     def _drift_ppm(self, id: str) -> int:
         drift_ppm = self.setting.drift_ppm
@@ -247,7 +252,10 @@ class Cluster:
             self.network.places.heard(receiver, message)
         if self.overheard is not None:
             self.overheard(receiver, message)
-        return self._host[receiver].receive(message)
+        host = self._host[receiver]
+        if host.actor is not None:
+            self.liveness.delivered(self._host[message.sender], host, message)
+        return host.receive(message)
 
     def _turn_ended(self, host: Host) -> None:
         """Run the checks on the host, and add its state and the current time to the digest."""
@@ -270,7 +278,7 @@ class Cluster:
         finally:
             if self.trace is not None:
                 self.trace.turn_ended(host)
-        if self.scheduler.now_us >= self.liveness.due_us:
+        if self.scheduler.now_us >= self.liveness.due_us and not Exemption.SPLIT_CLUSTER.covers(self._may_be_split()):
             self.liveness.look()
         node = host.node
         log = node.log

@@ -112,16 +112,14 @@ def test_heal_restores_every_link():
     assert wire.arrived == [("b", 1)]
 
 
-def test_messages_delayed_by_earlier_network_conditions_are_tracked_until_they_arrive():
-    # Seed 25801544: they kept followers from voting, in weather that was good enough to expect an election.
+def test_late_messages_count_against_their_own_link_until_they_arrive():
     wire = Wire(NetworkConditions(reorder=0.3, late_us=2_000_000))
     wire.send(200)
-    wire.network.network_conditions = NetworkConditions(reorder=0.02, late_us=20_000_000)
-    wire.send(200)
-    assert (wire.network.has_strays_beyond(0.02), wire.network.has_strays_beyond(0.3)) == (True, False)
+    history = wire.network.history
 
-    wire.scheduler.run_until(2_100_000)
-    assert (wire.network.has_strays_beyond(0.02), wire.network.has_strays_of("a")) == (False, True)
+    wire.scheduler.run_until(2_100_000, lambda: len(wire.arrived) == 200)
+
+    assert (history["a", "b"].lossy_us, history["b", "a"].lossy_us) == (wire.scheduler.now_us, 0)
 
 
 def test_held_messages_arrive_in_order_once_they_are_released():

@@ -6,7 +6,9 @@ The simulator checks progress continuously. These tests set up the conditions an
 import pytest
 
 from quorate.raft.messages import Append, AppendAccepted, VoteReply
-from quorate.transport_sim.checks.liveness import STEPS
+from quorate.raft.progress import Progress
+from quorate.transport_sim.checks.conditions import STEPS
+from quorate.transport_sim.faults.partitions import between
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
 
@@ -102,7 +104,11 @@ def test_preferred_member_with_a_slow_disk_causes_no_leadership_flapping(slow, e
 
 def lose(cluster, is_lost):
     """Lose messages behind the back of the checker, which takes the network for sound."""
-    cluster._cluster.network.filter = lambda sender, receiver, message: not is_lost(sender, message)
+    network = cluster._cluster.network
+    passes = network.filter
+    network.filter = lambda sender, receiver, message: (
+        passes(sender, receiver, message) and not is_lost(sender, message)
+    )
 
 
 @pytest.mark.contract("P1")
@@ -192,3 +198,74 @@ def test_preferred_member_that_is_too_slow_to_take_over_does_not_depose_the_lead
             cluster.run(timeout_ms / 5)
 
         assert cluster.node(leader).leads(term)
+
+
+ELSEWHERE = {
+    "pauses": lambda cluster: cluster.pause("n5", cluster.election_timeout_ms),
+    "restarts": lambda cluster: cluster.restart("n5"),
+    "flaps": lambda cluster: cluster.heal() if cluster._cluster.network.cut else cluster.isolate("n5"),
+    "is held": lambda cluster: cluster.hold(receiver="n5"),
+    "bridge": lambda cluster: cluster.cut(*between(["n2", "n3"], ["n4", "n5"])),
+    "ring": lambda cluster: cluster.cut(*[(f"n{a + 1}", f"n{(a + b) % 5 + 1}") for a in range(5) for b in (2, 3)]),
+}
+
+
+def keep_up(cluster, trouble, timeouts):
+    for _ in range(timeouts):
+        ELSEWHERE[trouble](cluster)
+        cluster.run(cluster.election_timeout_ms)
+
+
+@pytest.mark.contract("P1")
+@pytest.mark.parametrize("trouble", ELSEWHERE)
+def test_trouble_elsewhere_does_not_excuse_a_stall(trouble):
+    with pytest.raises(InvariantError, match=r"P1.*commits nothing"), Scenario(5, heartbeat_interval_ms=300) as cluster:
+        cluster.elect("n1")
+        lose(cluster, lambda sender, message: isinstance(message, AppendAccepted))
+        cluster.propose()
+        keep_up(cluster, trouble, STEPS + 2)
+        cluster.abandon()
+
+
+@pytest.mark.contract("P2")
+@pytest.mark.parametrize("trouble", ELSEWHERE)
+def test_trouble_elsewhere_does_not_excuse_an_election(trouble):
+    with pytest.raises(InvariantError, match="P2"), Scenario(5, heartbeat_interval_ms=300) as cluster:
+        cluster.elect("n1")
+        keep_up(cluster, trouble, STEPS // 2 + 1)
+        lose(cluster, lambda sender, message: sender == "n1")
+        keep_up(cluster, trouble, 3)
+        cluster.abandon()
+
+
+@pytest.mark.contract("P1")
+def test_loss_within_the_majority_only_lengthens_the_period():
+    with Scenario(3, heartbeat_interval_ms=200) as cluster:
+        cluster.elect("n1")
+        cluster._cluster.network.network_conditions.drop = 0.05
+        lose(cluster, lambda sender, message: isinstance(message, AppendAccepted))
+        cluster.propose()
+        cluster.run((STEPS + 2) * cluster.election_timeout_ms)
+
+        with pytest.raises(InvariantError, match="P1"):
+            cluster.run(4 * STEPS * cluster.election_timeout_ms)
+        cluster.abandon()
+
+
+@pytest.mark.contract("P3")
+@pytest.mark.parametrize(
+    ("method", "bug", "words"),
+    [
+        ("may_send", lambda *_: False, "lacks entry"),
+        ("was_sent_all", lambda progress, last, log: progress.next_index > last, "lacks the commit"),
+        ("retry_lost", lambda progress, *_: progress._probe_again(), "keeps replicating"),
+    ],
+    ids=["entries", "commits", "idle"],
+)
+def test_checker_detects_replication_that_is_late_or_needless(monkeypatch, method, bug, words):
+    with pytest.raises(InvariantError, match=f"P3.*{words}"), Scenario(3) as cluster:
+        cluster.elect("n1")
+        cluster.run(4 * cluster.election_timeout_ms)
+        monkeypatch.setattr(Progress, method, bug)
+        cluster.propose()
+        cluster.run(5 * cluster.election_timeout_ms)

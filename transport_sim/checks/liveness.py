@@ -1,207 +1,208 @@
-"""Checks that the cluster makes progress during faults (contract P1, P2).
+"""Checks that the cluster makes progress during faults (contract P1 to P3).
 
-As long as no machine, link or disk changes state, a healthy quorum must make progress, whatever is wrong with the other
-members. The checker samples the cluster several times per election timeout.
+The checker samples the cluster several times per election timeout. Once it has stalled for a period, the checker looks
+back for a majority that was healthy and connected all that time, whatever happened to the other members.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import combinations
+from math import ceil, log
 
-from quorate.raft.config import Config
 from quorate.raft.log import Log
-from quorate.raft.membership import Configuration
+from quorate.raft.messages import Message, NoRoom, SnapshotChunk, TimeoutNow
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.delays import BAD_TIMEOUTS
 from quorate.transport_sim.world.disk import SimDisk
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
-from quorate.transport_sim.world.network import Network
-from quorate.transport_sim.world.scheduler import Scheduler
 
-from .invariants import Checker
+from .conditions import STEPS, Conditions, Group, slowest_write_us
+from .promptness import Promptness
 from .quorums import is_quorum, voter_sets_of
 from .situations import Situations
+from .stability import Stability
 
-STEPS = 10
-"""Time limit for progress, in multiples of an election timeout plus a write to the slowest disk."""
+SAMPLES_PER_TIMEOUT = 4
 
-SAMPLES_PER_TIMEOUT = 4  # samples per election timeout
-
-MAX_LOST = 0.01
-"""The highest message loss rate at which progress is still required."""
-
-MAX_LATE = 0.02
-"""The highest message reordering rate at which progress is still required."""
+RETRY_STEPS = 2  # the cost of an election, or of a lost message
+MAX_ELECTIONS = 4  # that lengthen the period
+UNLIKELY = 1e-7  # the accepted probability that lost messages alone stall a cluster for longer
 
 
 class Liveness:
-    """Checks that a cluster makes progress. The caller must call `look` at virtual time `due_us`."""
+    """Checks that a cluster makes progress. The caller must call `look` at virtual time `due_us`.
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        network: Network,
-        hosts: Sequence[Host],
-        checker: Checker,
-        config: Config,
-        situations: Situations,
-    ) -> None:
-        timeout_us = config.election_timeout_ms * 1000
+    Attributes:
+        advanced_us: when the cluster last made progress or had nothing to do.
+    """
+
+    def __init__(self, conditions: Conditions, situations: Situations) -> None:
         self.due_us = 0
-        self._scheduler = scheduler
-        self._hosts = hosts
-        self._checker = checker
-        self._config = config
+        self.advanced_us = 0
+        self.conditions = conditions
+        self.stability = Stability(conditions)
+        self._promptness = Promptness(conditions)
+        self._hosts = conditions.hosts
+        self._timeout_us = conditions.timeout_us
         self._situations = situations
-        self._timeout_us = timeout_us
-        self._conditions = Conditions(network, hosts, timeout_us)
-        self._pause_us = timeout_us // SAMPLES_PER_TIMEOUT
-        self._state = (-1, 0)
-        self._able: list[Host] = []
-        self._since_us = 0  # when the conditions last changed
-        self._advanced_us = 0  # when the cluster last made progress or had nothing to do
+        self._counted_us = 0
+        self._term = 0  # of the last leader that made progress
         self._committed = 0
-        self._applied = 0  # applied index of a leader outside the healthy quorum
-        self._elections = 0
-        self._leader: Host | None = None
-        self._periods = 0  # grace periods since the conditions last changed, at most 2
-        self._reached: dict[str, tuple[int, int, int, int]] = {}
+        self._applied = 0  # by a leader whose disk is full or hung
+        self._reached: dict[str, tuple[object, tuple[int, ...]]] = {}  # by voter: an attempt, and how far it has got
+        self._caught_up_us: dict[Host, int] = {}  # by voter: when it last got further
+        self._slowest_us: dict[str, int] = {}  # by host: its slowest write during the stall
+
+    def delivered(self, sender: Host, receiver: Host, message: Message) -> None:
+        """Note a message that is about to reach a running node."""
+        self.conditions.delivered(sender, receiver, message)
+        kind = type(message)
+        if kind is SnapshotChunk:
+            self._promptness.occupy(receiver)
+        elif kind is NoRoom:
+            self._promptness.occupy(sender)
+        elif kind is TimeoutNow and sender.node.leads(message.term) and sender.node.transfer is None:
+            self.stability.allow_handover()  # its transfer has timed out, but it may still be obeyed (contract L2)
 
     def look(self) -> None:
-        """Raise `InvariantError` if the cluster has stalled, or keeps holding elections."""
-        now_us = self._scheduler.now_us
-        self.due_us = now_us + self._pause_us
-        state = self._conditions.state()
-        able = self._conditions.able()
-        if state != self._state or able != self._able:
-            self._state = state
-            self._able = able
-            self._begin(now_us)
-            return
-        if not able:
-            return
-        grace_us = self._grace_us()
-        self._check_elections(self._periods > 0)
-        if self._periods < 2 and now_us - self._since_us > (self._periods + 1) * grace_us:
-            self._periods += 1
-            self._count()
-        if self._is_progressing():
-            self._advanced_us = now_us
-        elif now_us - self._advanced_us > grace_us:
-            raise InvariantError(
-                "P1", f"{self._describe_conditions()}: {self._standstill()}, for {self._seconds(self._advanced_us)}"
-            )
+        """Raise `InvariantError` if the cluster stalls, dawdles, or holds a needless election."""
+        now_us = self.conditions.now_us
+        self.due_us = now_us + self._timeout_us // SAMPLES_PER_TIMEOUT
+        self.conditions.update()
+        leader = self._followed()
+        self.stability.look(leader)
+        self._promptness.look(leader)
+        if leader is not None and self._is_progressing(leader):
+            self.advanced_us = now_us
+            self._term = leader.node.term
+            self._slowest_us.clear()
+        else:
+            self._check_stall(leader, now_us)
+        if now_us - self._counted_us > STEPS * self._timeout_us // 2:
+            self._counted_us = now_us
+            self._count(now_us)
 
-    def _begin(self, now_us: int) -> None:
-        self._since_us = self._advanced_us = now_us
-        self._periods = 0
-        self._committed = len(self._checker.committed)
-        self._elections = self._checker.elections
-        self._leader = self._leading()
-        self._reached.clear()
-
-    def _grace_us(self) -> int:
-        config = self._config
-        timeout_us = max(host.lasts_us(config.election_timeout_ms) for host in self._able)
-        slowest_us = max(host.disk.delays.slowest_us for host in self._able)
-        quiet_us = (2 * config.quiescent_timeouts + config.lease_promise_ms // config.election_timeout_ms) * timeout_us
-        return STEPS * (timeout_us + slowest_us) + quiet_us
-
-    def _leading(self) -> Host | None:
-        """Return the leader that the healthy members follow in their highest term, or None."""
-        term = max([host.node.term for host in self._able], default=0)
-        followed = [host.node.role.leader for host in self._able if host.node.term == term]
-        for host in self._hosts:
-            if host.actor is not None and host.id in followed and host.node.leads(term):
-                return host
+    def _followed(self) -> Host | None:
+        """Return a leader that a majority follows and can reach, or None."""
+        running = [host for host in self._hosts if host.actor is not None and not host.is_paused]
+        leaders = [host for host in running if host.node.leading is not None]
+        for leader in sorted(leaders, key=lambda host: -host.node.term):
+            followers = [
+                host.id
+                for host in running
+                if host.node.role.leader == leader.id and host.node.term == leader.node.term
+                if self.conditions.are_linked(host, leader)
+            ]
+            if is_quorum(followers, voter_sets_of(leader.node.configuration)):
+                return leader
         return None
 
-    def _count(self) -> None:
-        """Update the coverage counters for the observation period that just ended."""
-        if self._periods > 1:
-            self._situations.reach("settled-for-long")
-            return
-        configuration = self._able[0].node.configuration
-        ids = [host.id for host in self._able]
-        if any(voter not in ids for voter in configuration.voters):
-            self._situations.reach("able-beside-trouble")
-        if min([host.disk.delays.slowest_us for host in self._able]) > self._timeout_us:
-            self._situations.reach("able-with-slow-disks")
-        if not is_quorum([id for id in ids if id not in configuration.witnesses], voter_sets_of(configuration)):
-            self._situations.reach("able-by-witness")
+    # Progress
 
-    # P1: progress
-
-    def _is_progressing(self) -> bool:
-        """Whether there was progress since the last sample, or nothing is left to do."""
-        committed, self._committed = self._committed, len(self._checker.committed)
-        leader = self._leading()
-        if leader is None:
-            return self._committed > committed
+    def _is_progressing(self, leader: Host) -> bool:
+        """Whether a leader has served since the last sample, or has nothing left to do."""
         log = leader.node.log
-        if leader not in self._able:
+        committed, self._committed = self._committed, max(self._committed, log.commit_index)
+        if not self.conditions.of[leader.id].is_healthy:
             # A leader can commit on its followers' disks, but replies only once its own disk has the entry.
             applied, self._applied = self._applied, max(self._applied, log.applied_index)
-            is_done = log.applied_index == log.last_index and not leader.disk.space.is_full
-            return is_done or self._applied > applied
-        if self._committed > committed or log.commit_index == log.last_index:
-            return True
-        further = [self._is_catching_up(host, leader) for host in self._able]
-        return any(further)
+            return self._applied > applied or (log.applied_index == log.last_index and not leader.disk.space.is_full)
+        return self._committed > committed or log.commit_index == log.last_index
 
     def _is_catching_up(self, host: Host, leader: Host) -> bool:
-        """Whether a member is closer to catching up than ever before in this term.
-
-        Only snapshot data and entries up to the term's first entry count as catching up, because new entries may keep
-        arriving forever.
-        """
+        """Whether a voter is closer than before in this term to having the log that precedes the awaited entry."""
         role = leader.node.leading
         assert role is not None
-        held = min(_shared(host.disk, leader.node.log), role.first_index)
+        log = leader.node.log
+        needed = max(role.first_index - 1, min(log.commit_index, log.durable_index))
+        held = min(_shared(host.disk, log), needed)
         download = host.disk.download
         received = (0, 0) if download is None else (download.snapshot.index, download.size_bytes)
-        reached = (leader.node.term, held, *received)
-        before = self._reached.get(host.id, (0, 0, 0, 0))
-        self._reached[host.id] = max(before, reached)
+        applied = host.node.log.applied_index if host.node.log.is_slow else 0  # it takes no entries meanwhile (R7)
+        reached = (held, *received, min(applied, needed))
+        attempt = leader.node.term, self.conditions.of[host.id].changed_us  # a download starts again with each
+        last_attempt, before = self._reached.get(host.id, (None, reached))
+        if attempt != last_attempt:
+            before = reached
+        self._reached[host.id] = attempt, max(before, reached)
         return reached > before
 
-    # P2: stable leadership
+    # Stalls
 
-    def _check_elections(self, is_settled: bool) -> None:
-        elections, self._elections = self._elections, self._checker.elections
-        leader = self._leading()
-        before, self._leader = self._leader, leader or self._leader
-        if self._elections == elections or not is_settled:
+    def _check_stall(self, leader: Host | None, now_us: int) -> None:
+        for host in self._hosts:
+            if self.conditions.of[host.id].is_healthy:
+                self._slowest_us[host.id] = max(self._slowest_us.get(host.id, 0), slowest_write_us(host))
+                if leader and leader.node.configuration.votes(host.id) and self._is_catching_up(host, leader):
+                    self._caught_up_us[host] = now_us
+        since_us = now_us - STEPS * self._timeout_us
+        if self.advanced_us > since_us:
             return
-        if before and leader and self._elections == elections + 1:
-            priority = leader.node.configuration.priority
-            if priority(leader.id) > priority(before.id):
-                return
-        who = "a leader" if leader is None else f"{leader.id}, in term {leader.node.term},"
-        ago = self._seconds(self._since_us)
-        raise InvariantError(
-            "P2", f"{self._describe_conditions()}: {who} was elected, although nothing has changed for {ago}"
-        )
+        groups = list(self.conditions.able_groups(since_us))
+        if Exemption.NO_ABLE_GROUP.covers(not groups):
+            return
+        caught_up_us = [
+            time_us
+            for host, time_us in self._caught_up_us.items()
+            # A witness stands in only for a voter that stores nothing (M8).
+            if self.conditions.is_healthy(host, since_us) or groups[0].members[0].node.configuration.witnesses
+        ]
+        for group in groups:
+            since_us = max(group.since_us, self.advanced_us, *caught_up_us)
+            if now_us - since_us > self.allowed_us(group.members, since_us):
+                seconds = (now_us - since_us) / 1e6
+                raise InvariantError("P1", f"{self._describe(group)}: {self._standstill(leader)}, for {seconds:.1f} s")
 
-    # Error messages
+    def allowed_us(self, members: Sequence[Host], since_us: int) -> int:
+        """Return how long a stall of these members may last, given what has happened since it began."""
+        conditions = self.conditions
+        rivals = [host for host in self._hosts if conditions.claimed_us(host, members) > since_us]
+        involved = [host for host in self._hosts if host in members or host in rivals]
+        healthy = [host for host in involved if conditions.of[host.id].is_healthy]
+        slowest_us = max(self._slowest_us.get(host.id, 0) for host in healthy)
+        elections = max(host.node.term for host in members) - self._term
+        retries = min(max(elections, 0), MAX_ELECTIONS) + self._retries(involved, since_us)
+        return conditions.period_us(healthy, slowest_us, STEPS + RETRY_STEPS * retries)
 
-    def _describe_conditions(self) -> str:
-        slowest_us = max(host.disk.delays.slowest_us for host in self._able)
-        disks = f" with disks that take up to {slowest_us // 1000} ms" if slowest_us > self._pause_us else ""
-        return f"{', '.join(host.id for host in self._able)} should be able to make progress{disks}"
+    def _retries(self, hosts: Sequence[Host], since_us: int) -> int:
+        """Return how many attempts may have failed: one for each lost message, unless that many are too unlikely."""
+        links = [link for pair in combinations(hosts, 2) for link in self.conditions.links(*pair)]
+        rates = [rate for link in links for sent_us, rate in link.losses if sent_us > since_us - self._timeout_us]
+        messages = 6 * (len(hosts) - 1)  # a pre-vote, a vote and an append, each with its response
+        in_vain = 1 - (1 - max(rates, default=0.0)) ** messages
+        return min(len(rates), ceil(log(UNLIKELY, in_vain))) if 0 < in_vain < 1 else len(rates)
 
-    def _standstill(self) -> str:
-        leader = self._leading()
+    def _describe(self, group: Group) -> str:
+        slowest_us = max(host.disk.delays.slowest_us for host in group.members)
+        disks = f" with disks that take up to {slowest_us // 1000} ms" if 4 * slowest_us > self._timeout_us else ""
+        return f"{', '.join(sorted(host.id for host in group.members))} should be able to make progress{disks}"
+
+    def _standstill(self, leader: Host | None) -> str:
         if leader is None:
             return "none of them leads"
         log = leader.node.log
-        if leader not in self._able:
+        if not self.conditions.of[leader.id].is_healthy:
             room = ", and its disk is full" if leader.disk.space.is_full else ""
             return f"{leader.id} leads, but has applied only {log.applied_index} of {log.last_index} entries{room}"
         return f"{leader.id} leads, but commits nothing after entry {log.commit_index} of {log.last_index}"
 
-    def _seconds(self, since_us: int) -> str:
-        return f"{(self._scheduler.now_us - since_us) / 1_000_000:.1f} s"
+    def _count(self, now_us: int) -> None:
+        """Count the situations in which a stall or an election would have been caught by now."""
+        if self.stability.is_required:
+            self._situations.reach("settled-for-long")
+        group = next(self.conditions.able_groups(now_us - STEPS * self._timeout_us), None)
+        if group is None or now_us - group.since_us < self.conditions.period_us(group.members):
+            return
+        hub = group.members[0]
+        configuration = hub.node.configuration
+        ids = [host.id for host in (hub, *self.conditions.neighbours(hub, now_us - STEPS * self._timeout_us))]
+        if any(voter not in ids for voter in configuration.voters):
+            self._situations.reach("able-beside-trouble")
+        if min(host.disk.delays.slowest_us for host in group.members) > self._timeout_us:
+            self._situations.reach("able-with-slow-disks")
+        if not is_quorum([id for id in ids if id not in configuration.witnesses], voter_sets_of(configuration)):
+            self._situations.reach("able-by-witness")
 
 
 def _shared(disk: SimDisk, log: Log) -> int:
@@ -214,125 +215,3 @@ def _shared(disk: SimDisk, log: Log) -> int:
         middle = (low + high + 1) // 2
         low, high = (middle, high) if disk.term_at(middle) == log.term_at(middle) else (low, middle - 1)
     return low
-
-
-class Conditions:
-    """Decides from the state of the network, hosts and disks which members must make progress."""
-
-    def __init__(self, network: Network, hosts: Sequence[Host], timeout_us: int) -> None:
-        self._network = network
-        self._hosts = hosts
-        self._timeout_us = timeout_us
-        self._disks_changed = 0
-        self._cut: set[tuple[str, str]] = set()
-
-    def state(self) -> tuple[int, int]:
-        """Return a fingerprint that changes whenever hosts, links, clocks, disks, requests or the membership do.
-
-        The newest configuration is included because a membership change may take effect long after it was requested,
-        when a new voter has caught up.
-        """
-        changes = self._network.changes
-        newest_index = 0
-        for host in self._hosts:
-            self._disks_changed += host.disk.delays.look(self._timeout_us)
-            changes += host.changes
-            if host.actor is not None:
-                newest_index = max(newest_index, host.node.log.configurations.newest_index)
-        return changes + self._disks_changed, newest_index
-
-    def able(self) -> list[Host]:
-        """Return a healthy quorum, which must be able to make progress (contract P1), or an empty list."""
-        if not self._messages_arrive():
-            return []
-        fit = [host for host in self._hosts if self._works(host) and self._has_good_disk(host)]
-        places = self._network.places
-        self._cut = self._network.cut if places is None else self._network.cut | places.lost_links()
-        if not self._cut:
-            return self._voters(fit)
-        for host in fit:
-            together = self._connected(host, fit)
-            voters = self._voters(together) if together else []
-            if voters:
-                return voters
-        return []
-
-    def _messages_arrive(self) -> bool:
-        """Whether the network is healthy and has no stray messages in flight: a late heartbeat can block a vote."""
-        network_conditions = self._network.network_conditions
-        round_trip_us = 2 * (network_conditions.least_us + 5 * network_conditions.usual_us)
-        return (
-            network_conditions.drop <= MAX_LOST
-            and network_conditions.reorder <= MAX_LATE
-            and not self._network.has_strays_beyond(MAX_LATE)
-            and 2 * round_trip_us <= self._timeout_us
-            and not self._network.late
-            and not self._network.is_tapped
-            and not self._network.holds
-            and not any(host.is_paused for host in self._hosts)
-            and not any(host.actor is None and self._network.has_strays_of(host.id) for host in self._hosts)
-        )
-
-    def _works(self, host: Host) -> bool:
-        """Whether a member is up and could lead; a member that is restoring its state machine cannot (contract N7)."""
-        return host.actor is not None and host.node.snapshots.restoring is None
-
-    def _has_good_disk(self, host: Host) -> bool:
-        return not host.disk.space.is_full and host.disk.delays.slowest_us < BAD_TIMEOUTS * self._timeout_us
-
-    # Links
-
-    def _linked(self, one: Host, other: Host) -> bool:
-        return (one.id, other.id) not in self._cut and (other.id, one.id) not in self._cut
-
-    def _connected(self, centre: Host, fit: Sequence[Host]) -> list[Host]:
-        """Return a fully connected group of members that includes this host, or an empty list.
-
-        Every running member outside the group must be connected either to all of its members or to none of them.
-        """
-        together = [host for host in fit if host is centre or self._linked(host, centre)]
-        others = [host for host in self._hosts if host.actor is not None and host not in together]
-        for other in others:
-            heard = [host for host in together if self._linked(host, other)]
-            if len(heard) < len(together):
-                # These hosts bridge two groups; the rest may form a quorum without them.
-                together = [host for host in together if host not in heard]
-        outside = [host for host in self._hosts if host.actor is not None and host not in together]
-        for host in together:
-            if not all(host is other or self._linked(host, other) for other in together):
-                return []
-        for other in outside:
-            heard = [host for host in together if self._linked(host, other)]
-            if heard and len(heard) < len(together):
-                return []
-        return together
-
-    # Votes
-
-    def _voters(self, hosts: Sequence[Host]) -> list[Host]:
-        """Return the voters among `hosts` if they can elect a leader and commit under any leader; otherwise []."""
-        if not hosts:
-            return []
-        furthest = max(hosts, key=_end_of)
-        end, newest = _end_of(furthest), furthest.node.configuration
-        voters = [host for host in hosts if _counts(newest, host)]
-        if not any(_end_of(host) == end and newest.may_lead(host.id) for host in voters):
-            return []
-        return voters if all(_form_quorum(host.node.configuration, voters) for host in voters) else []
-
-
-def _end_of(host: Host) -> tuple[int, int]:
-    return host.node.log.last_term, host.node.log.last_index
-
-
-def _counts(configuration: Configuration, host: Host) -> bool:
-    is_bound = configuration.incarnations.get(host.id) == host.disk.incarnation
-    return configuration.votes(host.id) and (is_bound if configuration.cluster else not host.had_another_disk)
-
-
-def _form_quorum(configuration: Configuration, hosts: Sequence[Host]) -> bool:
-    """Whether these hosts are a majority of each voter set, with at least one full voter in each."""
-    ids = [host.id for host in hosts if _counts(configuration, host)]
-    full = [id for id in ids if id not in configuration.witnesses]
-    voter_sets = voter_sets_of(configuration)
-    return is_quorum(ids, voter_sets) and all(any(id in full for id in half) for half in voter_sets)

@@ -403,7 +403,7 @@ class Refusals(FaultSource):
         if not _follows(host, leader):  # the transport reports refusals only for the leader
             return
         if leader.actor is not None:
-            self._network.changes += 1  # a false refusal counts as a link fault, so it may cause an election (P2)
+            self._network.note_change([(host.id, leader.id)])  # a false refusal may cause an election (P2)
         host.report_peer_down(leader.id)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from quorate.transport_sim.checks.liveness import MAX_LATE, MAX_LOST, STEPS
+from quorate.transport_sim.checks.conditions import STEPS
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.byte_disk import ByteDisk
 from quorate.transport_sim.world.delays import DiskSpeed
@@ -24,6 +24,8 @@ This allows time for a disk to count as hung, plus two of the liveness checker's
 SLOW = 0.5
 """Fraction of constant-condition periods in which every disk is slow."""
 
+MAX_LOST = 0.01  # more would lengthen the limit for progress beyond the period
+MAX_LATE = 0.02
 HANGS_US = 3_600_000_000
 
 

@@ -22,7 +22,15 @@ from quorate.raft.driver.requests import STALE, ChangeMembership, ProposeAll, Re
 from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
-from quorate.raft.events.observer import DEBUG, ConfigurationChanged, Event, RoleChanged, SnapshotFailed, TransferBegun
+from quorate.raft.events.observer import (
+    DEBUG,
+    ConfigurationChanged,
+    Event,
+    LeadershipLost,
+    RoleChanged,
+    SnapshotFailed,
+    TransferBegun,
+)
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.members.state_comparison import PROMPT_LEVEL
@@ -84,6 +92,7 @@ class World:
     turn_ended: Callable[[Host], None]
     record: Callable[..., None]
     role_changed: Callable[[Host, str], None]
+    hands_over: Callable[[Host, TransferBegun | LeadershipLost], None]
     broke: Callable[[str, Exception], None]
     storage_failed: Callable[[Host], None]
     coverage: Coverage
@@ -112,7 +121,7 @@ class Host:
         joins: whether the node starts without a configuration and waits to be added.
         had_another_disk: whether the host's disk was ever replaced.
         level: the minimum level of the events that the host observes.
-        changes: counts starts, stops, pauses, clock jumps, transfers and membership changes on this host.
+        changes: counts starts, stops, pauses and clock jumps on this host.
         restoring_us: the duration of a restore; random if None.
         failing_snapshots: overrides `Setting.failing_snapshots` unless None.
         is_overloaded: whether every batch is delayed, and applies only one command.
@@ -148,7 +157,7 @@ class Host:
         self._world = world
         self.joins = id not in world.configuration.members
         self._earlier_lease_reads = 0
-        self._paused_until_us = 0
+        self.paused_until_us = 0
         self._stop_index = 0  # the applied index when a clean stop began
         self._latest_ms = 0  # the node's time after its last batch
         self._rng = world.rng.fork(id)
@@ -445,15 +454,15 @@ class Host:
 
     def pause(self, duration_us: int) -> None:
         """Suspend the node, as in a long garbage collection; its clock keeps running."""
-        self._paused_until_us = self._world.scheduler.now_us + duration_us
+        self.paused_until_us = self._world.scheduler.now_us + duration_us
         self.changes += 1
         if self._world.trace is not None:
-            self._world.trace.record("pause", node=self.id, until=self._paused_until_us)
+            self._world.trace.record("pause", node=self.id, until=self.paused_until_us)
 
     @property
     def is_paused(self) -> bool:
         """Whether the node is suspended."""
-        return self._paused_until_us > self._world.scheduler.now_us
+        return self.paused_until_us > self._world.scheduler.now_us
 
     def jump_clock(self, by_us: int) -> None:
         """Make the clock jump forward or back."""
@@ -526,14 +535,12 @@ class Host:
 
     def transfer(self, target: str | None, reply: Reply) -> bool:
         """Ask the node to transfer leadership; return False if it is down."""
-        self.changes += 1
         if self.actor is not None:
             reply = self._world.audit.transfer(self, target, reply)
         return self._ask(TransferLeadership(target, self._watched("transfer", target, reply)))
 
     def change(self, changes: list[Change], reply: Reply) -> bool:
         """Ask the node to change the membership; return False if it is down."""
-        self.changes += 1
         if self.actor is not None:
             reply = self._world.audit.change(self, changes, reply)
         return self._ask(ChangeMembership(changes, self._watched("change", changes, reply)))
@@ -591,12 +598,8 @@ class Host:
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
         if type(event) is ConfigurationChanged:
             self._world.leadership.observe(event)
-        elif (
-            type(event) is TransferBegun and snapshots is not None and self.replay is None and not snapshots.is_short()
-        ):
-            self.changes += 1  # the node may transfer leadership before its next snapshot (contract N9)
-        elif type(event) is TransferBegun and self.replay and not self.replay.typed.release.is_authoritative:
-            self.changes += 1  # only a holder with the right state may lead (contract P2)
+        elif type(event) is TransferBegun or type(event) is LeadershipLost:
+            self._world.hands_over(self, event)
         elif type(event) is SnapshotFailed and snapshots is not None and isinstance(snapshots.failure, InvariantError):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
         self._world.coverage.observe(self, event)
@@ -618,7 +621,7 @@ class Host:
 
     def turn_delay_us(self) -> int:
         world = self._world
-        paused_us = self._paused_until_us - world.scheduler.now_us
+        paused_us = self.paused_until_us - world.scheduler.now_us
         if paused_us > 0:
             return paused_us
         if self.is_overloaded:

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from quorate.raft.messages import Message, SnapshotChunk
+from quorate.raft.messages import Append, AppendAccepted, AppendRejected, Message, SnapshotChunk
 
+from .link_history import LinkHistory
 from .rng import RandomSource
 from .scheduler import Scheduler
 
@@ -26,6 +27,8 @@ CHUNK_DUPLICATION = 0.5
 
 REMEMBERED = 32
 """How many delivered messages are kept for replay, per message type and receiver."""
+
+_REPLICATION = frozenset({Append, AppendAccepted, AppendRejected})
 
 
 class Packet(NamedTuple):
@@ -70,13 +73,13 @@ class Network:
     Args:
         rng: the random source, from which each link forks its own.
         deliver: called with (receiver, message) on arrival; returns whether the receiver is running.
+        timely_us: a message that takes longer counts as late in `history`.
 
     Attributes:
         network_conditions: the current latency and fault rates; may be changed at any time.
         late: members that receive messages late, with the maximum delay in microseconds.
         filter: optional; called with (sender, receiver, message), and returns False to suppress the message.
-        is_tapped: whether a script is holding or dropping individual messages.
-        changes: how often links were cut or repaired, or messages held or replayed.
+        history: what has happened on each link.
         delivered: the number of delivered messages.
         places: the members' addresses, if they may move; None if every member is always reachable.
     """
@@ -87,21 +90,20 @@ class Network:
         rng: RandomSource,
         network_conditions: NetworkConditions,
         deliver: Callable[[str, Message], bool],
+        timely_us: int = 50_000,
     ) -> None:
         self.network_conditions = network_conditions
         self.late: dict[str, int] = {}
         self._cut: set[tuple[str, str]] = set()
         self.filter: Callable[[str, str, Message], bool] | None = None
-        self.is_tapped = False
         self.holds: list[Hold] = []
-        self.changes = 0
+        self.history: defaultdict[tuple[str, str], LinkHistory] = defaultdict(LinkHistory)
         self.delivered = 0
         self.places: HostAddresses | None = None
         self.trace: Recorder | None = None
-        self._strays_until_us: dict[str, int] = {}  # by sender: arrival time of its last reordered message
-        self._conditions_until_us: dict[float, int] = {}  # the same, by reorder probability
         self._past: dict[tuple[str, type[Message]], deque[tuple[Any, ...]]] | None = None
         self._sent = 0
+        self._timely_us = timely_us
         self._scheduler = scheduler
         self._deliver = deliver
         self._faults = rng.decision_log.faults
@@ -115,15 +117,21 @@ class Network:
 
     @cut.setter
     def cut(self, links: set[tuple[str, str]]) -> None:
+        self.note_change(self._cut ^ links)
         self._cut = links
-        self.changes += 1
         if self.trace is not None:
             self.trace.record("cut", links=sorted(links))
+
+    def note_change(self, links: Iterable[tuple[str, str]]) -> None:
+        """Record that these links have broken or recovered."""
+        for link in links:
+            self.history[link].change(self._scheduler.now_us)
 
     def send(self, sender: str, messages: Iterable[tuple[str, Message]]) -> None:
         network_conditions = self.network_conditions
         for receiver, message in messages:
             if self.filter is not None and not self.filter(sender, receiver, message):
+                self.history[sender, receiver].disturb(self._scheduler.now_us)
                 continue
             link = (sender, receiver)
             id = self._number(link, message)
@@ -161,34 +169,35 @@ class Network:
             self.trace.record("send", node=link[0], to=link[1], id=self._sent, message=message)
         return self._sent
 
-    def has_strays_of(self, sender: str) -> bool:
-        """Whether reordered messages from a member are still in flight."""
-        return self._strays_until_us.get(sender, 0) > self._scheduler.now_us
-
-    def has_strays_beyond(self, share: float) -> bool:
-        """Whether reordered messages may still be in flight from a period with a reorder rate above `share`."""
-        return any(
-            until_us > self._scheduler.now_us for was, until_us in self._conditions_until_us.items() if was > share
-        )
-
     def _carry(self, link: tuple[str, str], message: Message, id: int, reorder: float) -> None:
         network_conditions = self.network_conditions
         rng = self._rng_of(link)
         arrival = self._scheduler.now_us + rng.long_tailed(network_conditions.least_us, network_conditions.usual_us)
+        history = self.history[link]
         late_us = rng.between(0, network_conditions.late_us) if network_conditions.reorder else 0
         if reorder and rng.strikes("reorder", reorder):
             arrival += late_us
-            self._strays_until_us[link[0]] = max(arrival, self._strays_until_us.get(link[0], 0))
-            self._conditions_until_us[network_conditions.reorder] = max(
-                arrival, self._conditions_until_us.get(network_conditions.reorder, 0)
-            )
+            history.disturb(arrival)
         elif link[1] in self.late and rng.strikes("late"):
             arrival += rng.between(0, self.late[link[1]])
+            history.disturb(arrival)
         else:
             last = self._last_arrival_us.get(link, 0)
             arrival = self._last_arrival_us[link] = arrival if arrival > last else last
+        if arrival - self._scheduler.now_us > self._timely_us:
+            history.lose(self._scheduler.now_us, self._loss_rate(link))
+            history.spoil(arrival)
+        if type(message) in _REPLICATION:
+            history.replicated_us = arrival
         place = "" if self.places is None else self.places.of(link[1])
         self._scheduler.at(arrival, self._arrive, link, message, id, place)
+
+    def _loss_rate(self, link: tuple[str, str]) -> float:
+        """Return an upper bound on the probability that a message is lost or late."""
+        conditions = self.network_conditions
+        if link[1] in self.late or conditions.least_us + 5 * conditions.usual_us > self._timely_us:
+            return 1.0
+        return min(conditions.drop + conditions.reorder, 1.0)
 
     def partition(self, *groups: Iterable[str]) -> None:
         """Let messages pass only within each group. Members that are in no group keep their links."""
@@ -208,14 +217,14 @@ class Network:
         """Hold back matching messages as they arrive, including those already in flight."""
         hold = Hold(links, types)
         self.holds.append(hold)
-        self.changes += 1
+        self.note_change(links)
         return hold
 
     def release(self, hold: Hold) -> None:
         """Release a hold, if it is still active, and deliver its messages in order."""
         if hold in self.holds:
             self.holds.remove(hold)
-            self.changes += 1
+            self.note_change(hold.links)
             for packet in hold.packets:
                 self._scheduler.after(0, self._arrive, *packet)
 
@@ -229,7 +238,7 @@ class Network:
 
     def replay(self, packet: Packet) -> None:
         """Deliver a message again."""
-        self.changes += 1
+        self.history[packet.link].spoil(self._scheduler.now_us)
         self._faults["replayed"] += 1
         if self.trace is not None:
             self.trace.record("duplicate", node=packet.link[0], to=packet.link[1], id=packet.id)
@@ -257,5 +266,9 @@ class Network:
                 self.trace.record("deliver", node=link[1], **{"from": link[0]}, id=id)
 
     def _lose(self, link: tuple[str, str], id: int, why: str) -> None:
+        if why == "loss":
+            self.history[link].lose(self._scheduler.now_us, self._loss_rate(link))
+        elif why == "astray":
+            self.history[link].misdirect(self._scheduler.now_us)
         if self.trace is not None:
             self.trace.record("drop", node=link[0], to=link[1], id=id, why=why)

@@ -63,13 +63,12 @@ class Traffic:
     def add(self, rule: Rule) -> Rule:
         """Add a rule; the oldest matching rule intercepts a message."""
         self._rules.append(rule)
-        self._network.is_tapped = True
         return rule
 
     def end(self, rule: Rule) -> None:
         """End a rule, and send its held messages in order."""
         self._rules.remove(rule)
-        self._network.is_tapped = bool(self._rules)
+        self._network.note_change((sender, receiver) for sender, receiver, _ in rule.taken)
         if rule.holds:
             for sender, receiver, message in rule.taken:
                 self._network.carry((sender, receiver), message)
@@ -80,4 +79,7 @@ class Traffic:
 
     def _passes(self, sender: str, receiver: str, message: Message) -> bool:
         self.sent[type(message).__name__] += 1
-        return not any(rule.takes(sender, receiver, message) for rule in self._rules)
+        is_taken = any(rule.takes(sender, receiver, message) for rule in self._rules)
+        if is_taken:
+            self._network.note_change([(sender, receiver)])
+        return not is_taken
