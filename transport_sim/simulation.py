@@ -27,7 +27,7 @@ from quorate.transport_sim.faults.idle_period import IdlePeriods
 from quorate.transport_sim.faults.injector import Injector
 from quorate.transport_sim.faults.interruptions import Interruptions
 from quorate.transport_sim.faults.kinds import KINDS, format_kinds
-from quorate.transport_sim.faults.lasting import Lasting
+from quorate.transport_sim.faults.lasting import FINAL, Lasting
 from quorate.transport_sim.faults.lease_attack import LeaseAttack
 from quorate.transport_sim.faults.malformed import deliver_malformed
 from quorate.transport_sim.faults.operator import Operator
@@ -306,9 +306,12 @@ class Simulation:
         may_embed = not (user_test or setting.boards or hosts[0].disk.forgets)
         if user_test.while_leader or (may_embed and root.fork("embedded").happens(EMBEDDED_SHARE)):
             self._embed_members(shared)
-        self._lasting: Lasting | None = None
-        if profile.lasting and not hosts[0].disk.forgets:
-            self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
+        self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
+        if "lasting" in self._kinds and not hosts[0].disk.forgets:
+            if profile.lasting:
+                self._lasting.begin_soon()
+            elif profile.focus and not (is_typed or profile.usurper) and root.fork("final").happens(FINAL):
+                self._lasting.begin_finally(int(seconds * 1_000_000))
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
         self._interruptions: Interruptions | None = None
         if is_typed and self._kinds == KINDS:
@@ -546,6 +549,7 @@ class Simulation:
             if self.deploys is not None:
                 self.deploys.warm_up()
             self.advance(self._seconds)
+            self._lasting.outlast_stall()
             self.recover()
         except CommittedLost as loss:
             self.faults["lost-commit"] += 1

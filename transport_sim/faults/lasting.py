@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
+from quorate.raft.messages import Append, AppendAccepted, Heartbeat, VoteReply
 from quorate.transport_sim.checks.conditions import STEPS
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.byte_disk import ByteDisk
@@ -18,7 +20,7 @@ from .source import FaultSource
 LASTS = 3 * STEPS
 """Length of a constant-condition period, in multiples of an election timeout plus a write to the slowest disk.
 
-This allows time for a disk to count as hung, plus two of the liveness checker's grace periods.
+This allows time for a disk to count as hung, plus two of the liveness checker's periods.
 """
 
 SLOW = 0.5
@@ -26,11 +28,18 @@ SLOW = 0.5
 
 MAX_LOST = 0.01  # more would lengthen the limit for progress beyond the period
 MAX_LATE = 0.02
+FINAL = 0.5
+"""Fraction of the other runs that end with a period. It costs little, because it ends once there is progress."""
+FINAL_TIMEOUTS = 3  # its minimum length
+
+PARTIAL = 0.25
+"""Fraction of periods with a bridge or a ring in place of faulty hosts."""
+
 HANGS_US = 3_600_000_000
 
 
 class Lasting(FaultSource):
-    """Injects persistent faults: for a period, some hosts, usually a minority, keep the same fault.
+    """Injects persistent faults: for a period, some hosts, usually a minority, keep or repeat the same fault.
 
     `hold` suspends or resumes all other faults.
     """
@@ -44,7 +53,24 @@ class Lasting(FaultSource):
         self._slowed: set[Host] = set()
         self._speeds = {host.id: host.disk.speed for host in cluster.hosts}
         self._conditions = cluster.network.network_conditions
-        self._again()
+        self._ends = 0  # how many periods have ended
+        self._length_us = 0
+
+    def begin_finally(self, end_us: int) -> None:
+        """Schedule a single period, shortly before the faults end."""
+        self._scheduler.at(end_us - FINAL_TIMEOUTS * self._timeout_us, self._begin)
+
+    def outlast_stall(self) -> None:
+        """Extend the current period while an able group stalls, so that healing does not hide a violation of P1."""
+        self.is_stopped = True
+        scheduler = self._scheduler
+        liveness = self._cluster.liveness
+        since_us = scheduler.now_us - self._timeout_us // 2
+        while self._is_in_flight and liveness.advanced_us < since_us:
+            is_overdue = scheduler.now_us - since_us > 2 * self._length_us
+            if is_overdue or not any(liveness.conditions.able_groups(scheduler.now_us)):
+                return
+            scheduler.run_until(scheduler.now_us + self._timeout_us // 4)
 
     def stop(self) -> None:
         """End the current period and start no more."""
@@ -56,7 +82,8 @@ class Lasting(FaultSource):
             if isinstance(host.disk, ByteDisk) and host in self._slowed:
                 host.disk.retime()
 
-    def _again(self) -> None:
+    def begin_soon(self) -> None:
+        """Schedule a period. Others follow it."""
         self._scheduler.after(self._rng.between(200_000, 1_000_000 if self._focus else 3_000_000), self._begin)
 
     def _begin(self) -> None:
@@ -90,11 +117,26 @@ class Lasting(FaultSource):
                 self._slow_down(host, slowest_us)
             else:
                 host.disk.speed = replace(host.disk.speed, stall=0.0)
-        if not (self._rng.happens(0.5) and self._strand_favourite()):
-            faults = self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop
-            for host in self._victims():
-                self._rng.pick(faults)(host)
-        self._scheduler.after(LASTS * (self._timeout_us + slowest_us), self._end_unless_stopped)
+        self._afflict()
+        self._length_us = LASTS * (self._timeout_us + slowest_us)
+        self._scheduler.after(self._length_us, self._end_unless_stopped)
+
+    def _afflict(self) -> None:
+        if self._rng.happens(0.5) and self._strand_favourite():
+            return
+        leader = self._cluster.leader()
+        if leader is not None and self._rng.happens(PARTIAL):
+            voters = leader.node.configuration.voters
+            shape = self._rng.pick((partitions.bridge, partitions.ring))
+            self._cut(shape(self._rng, voters) or partitions.bridge(self._rng, voters))
+            return
+        constant = self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop
+        repeated = [
+            partial(self._repeat, self._ends, fault) for fault in (self._pause, self._restart, self._flap, self._delay)
+        ]
+        for host in self._victims():
+            if host.actor is not None:
+                self._rng.pick([*constant, *repeated])(host)
 
     def _victims(self) -> list[Host]:
         """Return a minority of the voters, often including the leader. Full voters are chosen before witnesses."""
@@ -112,10 +154,11 @@ class Lasting(FaultSource):
     def _end_unless_stopped(self) -> None:
         if not self.is_stopped:
             self._end()
-            self._again()
+            self.begin_soon()
 
     def _end(self) -> None:
         self._is_in_flight = False
+        self._ends += 1
         self._network.heal()
         self._network.network_conditions = self._conditions
         for host in self._hosts:
@@ -172,3 +215,27 @@ class Lasting(FaultSource):
     def _stop(self, host: Host) -> None:
         host.crash()
         self._broken.append(host)
+
+    # Repeated faults
+
+    def _repeat(self, ends: int, fault: Callable[[Host, int], None], host: Host) -> None:
+        if ends == self._ends:
+            duration_us = self._rng.between(self._timeout_us // 4, 2 * self._timeout_us)
+            fault(host, duration_us)
+            self._scheduler.after(duration_us + self._timeout_us // 4, self._repeat, ends, fault, host)
+
+    def _pause(self, host: Host, duration_us: int) -> None:
+        host.pause(duration_us)
+
+    def _restart(self, host: Host, duration_us: int) -> None:
+        if host.actor is not None:
+            host.crash()
+            host.start()
+
+    def _flap(self, host: Host, duration_us: int) -> None:
+        self._network.cut = self._network.cut ^ partitions.between([host.id], self._others(host))
+
+    def _delay(self, host: Host, duration_us: int) -> None:
+        links = partitions.between([host.id], self._others(host))
+        hold = self._network.hold(links, [self._rng.pick((Append, AppendAccepted, Heartbeat, VoteReply))])
+        self._scheduler.after(duration_us, self._network.release, hold)
