@@ -34,6 +34,10 @@ def walk(disk: "Any") -> "Iterator[tuple[str, Record]]":
             if position and number == numbers[-1] and is_empty_segment(disk, number, incarnation):
                 return  # the member crashed before using this segment
             raise damaged(number, 0, "its header is corrupt")
-        for batch in SegmentScan(disk, number, incarnation, header.chain, end_of(disk, number, incarnation)).batches():
+        end = end_of(disk, number, incarnation)
+        scanned = SegmentScan(disk, number, incarnation, header.chain, end)
+        for batch in scanned.batches():
             for record in batch.records:
                 yield name, record
+        if end is not None and scanned.end != end:
+            raise damaged(number, scanned.end, f"according to the next segment, this one should end at offset {end}")

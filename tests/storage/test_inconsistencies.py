@@ -58,6 +58,14 @@ def test_missing_and_foreign_segments_are_named(read):
         assert refusal(read, with_file(name, directory(incarnation=8))) == f"{name}: its header is corrupt"
 
 
+@pytest.mark.parametrize("read", [recover, lambda disk: list(walk(disk))], ids=["recover", "walk"])
+def test_older_segment_that_has_lost_its_last_batch_is_named(read):
+    disk = directory()
+    disk.replace(SECOND, disk.read(SECOND, 0, 200))
+
+    assert refusal(read, disk).startswith(f"{SECOND}: according to the next segment")
+
+
 def test_renamed_segment_is_refused():
     disk = directory()
     disk.rename(FIRST, SECOND)
