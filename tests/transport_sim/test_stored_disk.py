@@ -21,7 +21,7 @@ from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.raft.storage.log import Log
 from quorate.raft.storage.segment import number_of
 from quorate.transport_sim.checks.durability import Durability
-from quorate.transport_sim.world import byte_disk, trials
+from quorate.transport_sim.world import byte_disk, closed_copy
 from quorate.transport_sim.world.byte_disk import SEGMENT_BYTES
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.delays import DiskSpeed
@@ -495,4 +495,4 @@ def test_damaged_copy_is_whole_if_its_snapshot_and_log_cover_the_same_entries(ba
         newest = Snapshot(snapshot, 1, 0, Configuration(("n1",)))
         return SimpleNamespace(restored=Restored(1, None, entries, (base, 1), newest), last=last)
 
-    assert trials._is_whole(recovered(base, snapshot, last), recovered(4, 8, 9)) == is_whole
+    assert closed_copy.is_whole(recovered(base, snapshot, last), recovered(4, 8, 9)) == is_whole

@@ -20,6 +20,7 @@ def with_limits(module: ModuleType, limits: Mapping[str, Mapping[str, int]]) -> 
     sys.modules[f"{package.__name__}.errors"] = import_module(f"{original}.errors")  # one exception tree for both
     for name, lowered in limits.items():
         constants = vars(import_module(f"{package.__name__}.{name}"))
-        assert lowered.keys() <= constants.keys(), f"{name} has renamed one of {list(lowered)}; update SMALL_LIMITS"
+        if not lowered.keys() <= constants.keys():
+            raise KeyError(f"{name} has renamed one of {list(lowered)}; update SMALL_LIMITS")
         constants.update(lowered)
     return import_module(f"{package.__name__}.{leaf}")

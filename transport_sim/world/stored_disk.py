@@ -49,6 +49,8 @@ def create_directory(files: FaultyDisk, owner: str, model: SimDisk, segment_byte
         entries = [entry for entry in entries if entry.index > snapshot.index]
     else:
         store.create(files, identity, segment_bytes)
+    if not files.storage.recover(files).was_closed:
+        raise InvariantError("D1", f"the new directory of {owner} looks as if its member had crashed")
     if entries or (model.term and not model.snapshots):
         past = Write(1, model.term, model.vote, tuple(entries), cluster=model.cluster)
         perform(files, files.storage.Store(files, segment_bytes).write([past])[0])

@@ -12,9 +12,9 @@ from typing import TypeVar
 from quorate.raft.entries import NOOP, Entry
 from quorate.raft.ready import Write
 from quorate.raft.snapshot import Snapshot
-from quorate.raft.storage import ballot, identity, segment
+from quorate.raft.storage import segment
 from quorate.raft.storage.disk import perform
-from quorate.raft.storage.errors import DamagedStorage, NewerFormat, StorageError
+from quorate.raft.storage.errors import StorageError
 from quorate.raft.storage.files import is_ours
 from quorate.raft.storage.recovery import Recovered
 from quorate.raft.storage.scan import SegmentScan
@@ -23,14 +23,16 @@ from quorate.raft.storage.store import Store
 from quorate.raft.storage.walk import walk
 
 from .checker_state import InvariantError
+from .closed_copy import ClosedCopy
+from .damage import MISHAPS, damage_a_file
 from .disk import SimDisk
 from .disk_worker import Job
 from .faulty_disk import FaultyDisk
 from .rng import RandomSource
+from .sequels import SEQUELS
 
-CLOSED_SHARE = 0.3  # of the trials, which go on to a clean shutdown and damage
-DAMAGES = 4  # for each of those
-_PREAMBLE_BYTES = 16  # damage to a file's version or header size shows in the checksum that follows
+CLOSED_SHARE = 0.3  # of the trials, which go on to a clean shutdown, damage and a sequel
+DAMAGES = 3  # for each of those, and as many other mishaps
 
 _Found = TypeVar("_Found")
 
@@ -67,61 +69,13 @@ def keep_running(owner: str, opened: Store, files: FaultyDisk, rng: RandomSource
         if real != wanted:
             problem = f"then has {subject} {real!r:.300} instead of {wanted!r:.300}"
             raise InvariantError("D5", f"{owner} recovers from a crash, writes an entry, and {problem}")
-    for _ in range(DAMAGES if is_closed else 0):
-        _damage(owner, files.copy(), found, rng)
-
-
-def _damage(owner: str, files: FaultyDisk, intact: Recovered, rng: RandomSource) -> None:
-    """Damage one file of a closed directory. Recovery must lose nothing, or refuse and locate the damage."""
-    segments = [each.name for each in intact.segments]
-    names = [name for name in files.names() if files.size(name)]
-    name = rng.pick(rng.pick(([ballot.FILE, identity.FILE], segments, intact.snapshots or segments, names)))
-    content = files.read(name, 0, files.size(name))
-    used = len(content.rstrip(b"\0")) or 1
-    near = rng.between(0, min(rng.pick((_PREAMBLE_BYTES, segment.HEADER_BYTES, used)), used) - 1)
-    at = rng.pick((near, near, used - 1 - near))
-    # A log that has lost its end looks like a shorter log.
-    is_end = name in segments[-1:] + [each.name for each in intact.segments if each.highest >= intact.last]
-    kind = "corrupt" if is_end else rng.pick(("corrupt", "corrupt", "truncated", "missing"))
-    if kind == "corrupt":
-        files.flip(name, at, rng.between(1, 255))
-    elif kind == "truncated":
-        files.replace(name, content[:at])
-    else:
-        files.delete(name)
-    try:
-        found = files.storage.recover(files)
-    except StorageError as error:
-        # The neighbours of a missing segment or snapshot do not tell its exact name.
-        is_located = (name.rpartition(".")[2] if kind == "missing" else name) in str(error)
-        if isinstance(error, DamagedStorage) and kind != "missing":
-            is_located &= error.file == name and error.offset <= max(at, _PREAMBLE_BYTES)
-            is_located &= "is missing" not in error.reason
-        is_redundant = name in intact.snapshots[:-1] or (name, kind) == (ballot.FILE, "corrupt")
-        if is_located and (error.version > error.known if isinstance(error, NewerFormat) else not is_redundant):
-            return
-        problem = f"fails with: {error}"
-    else:
-        is_in_ballot = name == ballot.FILE and at % ballot.SECTOR_BYTES < len(intact.ballot.encode(0))
-        is_noticed = bool(found.repairs) if is_in_ballot else name != identity.FILE
-        if name in intact.snapshots[-1:] and kind != "missing":
-            is_noticed = name in [error.file for error in found.passed_over] and name not in found.snapshots
-        if is_noticed and _is_whole(found, intact):
-            return
-        problem = "loses data" if is_noticed else "does not notice"
-    raise InvariantError("D1", f"if {name} of {owner} is {kind} at offset {at}, recovery {problem}")
-
-
-def _is_whole(found: Recovered, intact: Recovered) -> bool:
-    """Whether nothing is lost. The log may begin earlier or later than before, if a snapshot covers its base."""
-    after, before = found.restored, intact.restored
-    base = max(after.base[0], before.base[0])
-    return (
-        (after.term, after.vote, after.cluster) == (before.term, before.vote, before.cluster)
-        and after.entries[base - after.base[0] :] == before.entries[base - before.base[0] :]
-        and found.last == intact.last
-        and after.base[0] <= (after.snapshot.index if after.snapshot else 0)
-    )
+    if is_closed:
+        for trial in [*[damage_a_file] * DAMAGES, *rng.shuffle(MISHAPS)[:DAMAGES], rng.pick(SEQUELS)]:
+            copy = ClosedCopy(owner, files, found, rng, segment_bytes)
+            try:
+                trial(copy)
+            except (StorageError, OSError) as error:
+                raise copy.violation("D1", f"fails with: {error}") from error
 
 
 # Enumerates the states that a crash may leave, and compares the recovered storage with them.
