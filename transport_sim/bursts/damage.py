@@ -46,6 +46,12 @@ def refusal(promise: str, what: str, error: Any, call: Callable[..., object], *a
     raise InvariantError(promise, f"{what} is not refused")
 
 
+def check_truncation(problem: object) -> None:
+    """Check that the refusal of truncated bytes does not blame something else."""
+    if "follow its end" in str(problem) or "it must have" in str(problem):
+        raise InvariantError("C2", f"truncated bytes are refused because {problem}")
+
+
 def check_equal(promise: str, what: str, found: object, expected: object) -> None:
     """Raise `InvariantError` if two values differ."""
     if found != expected:

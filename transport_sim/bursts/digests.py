@@ -6,11 +6,17 @@ from binascii import crc32
 from collections.abc import Callable
 from typing import Any
 
+from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.errors import StateDiffers
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.machines.state_digest import StateDigest
+from quorate.transport_sim.workloads import bank
 from quorate.transport_sim.workloads.store import small
 from quorate.transport_sim.world.rng import RandomSource
 
 from .damage import check_equal
+from .user_machine import Tally
 
 
 class Comparisons:
@@ -34,8 +40,8 @@ class Comparisons:
         self._size_bytes = sum(self._unread)
         self._digest = self._size_bytes << 32 | crc32(b"".join(chunks))  # members of all releases compare this
         self._verdict = None
-        found = self._state.is_running, self._state.value, self._state.suspect_index
-        check_equal("M16", "a digest that has just begun", found, (True, None, None))
+        found = self._state.is_running, self._state.value, self._state.suspect_index, self._state.is_urgent
+        check_equal("M16", "a digest that has just begun", found, (True, None, None, False))
 
     def cancel(self) -> None:
         if self._state is not None:
@@ -70,3 +76,31 @@ class Comparisons:
         while self._unread and left_bytes > 0:
             left_bytes -= self._unread.pop(0)
         check_equal("N11", "whether a step completes the digest", self._state.advance(), left_bytes > 0)
+
+
+def check_incomparable(rng: RandomSource) -> None:
+    """Neither a machine whose snapshots may differ nor a state with other fields counts as diverged."""
+    replica = SnapshotSessionMachine(Tally(), SessionLimits())
+    state = replica.state
+    for index, data in enumerate((state.command(), state.outcome(1, 0)), 1):
+        replica.apply(Entry(index, 1, COMMAND, data))
+    check_equal("M16", "whether an incomparable machine is compared", state.is_possible or state.is_running, False)
+    layout = rng.between(0, 1)
+    differs = state.differs(_digest_of(0, b"a"), _digest_of(layout, b"ab"))
+    check_equal("M16", f"whether unequal states with the layouts 0 and {layout} have diverged", differs, layout == 0)
+
+
+def _digest_of(layout: int, content: bytes) -> Any:
+    state = StateDigest(list)
+    state.begin(1, lambda: (layout, [content]))
+    state.advance()
+    return state.value
+
+
+def check_healing() -> None:
+    """A typed replica that takes another's state is not judged by a digest of its own former state."""
+    replica = SnapshotSessionMachine(bank.First(), SessionLimits())
+    snapshot = list(replica.snapshot())
+    replica.state.begin(1)
+    replica.restore(snapshot)
+    check_equal("M16", "whether a digest of a replaced state continues", replica.state.is_running, False)

@@ -6,12 +6,13 @@ One replica applies them in batches, as a member does. Now and then another rest
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from typing import Any
+from typing import Any, cast
 
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.errors import ReadFailed
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines import revocations, session_commands
+from quorate.raft.machines.kv_commands import MAX_VALUE_BYTES
 from quorate.raft.machines.session_commands import FIRST_CHOSEN, STORE_LEVEL, StoreBytes
 from quorate.transport_sim.checks.session_model import SessionModel
 from quorate.transport_sim.checks.session_tables import SessionTables
@@ -24,7 +25,7 @@ from quorate.transport_sim.world.rng import RandomSource
 
 from . import session_refusals, user_machine
 from .damage import check_comparison, check_equal, chunked, refusal
-from .digests import Comparisons
+from .digests import Comparisons, check_healing, check_incomparable
 from .footprint import check_footprint
 
 STEPS = 60
@@ -45,12 +46,13 @@ class EntryBurst(ABC):
     def __init__(self, rng: RandomSource) -> None:
         self._rng = rng
         self._limits = self._draw_limits()
+        self._wanted = self._draw_limits()
         self._level = rng.pick((1, 4, 6, FEATURE_LEVEL, FEATURE_LEVEL))
         self._index = 0
         self._now_ms = 0
         self._skipped: dict[int, int] = {}
-        self._reference: Any = user_machine.Reference(*self._new_machines())
-        self._model = SessionModel(self._limits, self._reference, small("revocations").MAX_REVOKED)
+        self._reference = user_machine.Reference(*self._new_machines())
+        self._model = SessionModel(self._limits, cast(Any, self._reference), small("revocations").MAX_REVOKED)
         self._tables = SessionTables(self._model)
         self._replica = self._new_replica()
         self._lagging = self._new_replica()
@@ -72,7 +74,7 @@ class EntryBurst(ABC):
         if store is not None:
             side = small("side_store").SideStore(store)
             side.active_level = lambda: self._level
-        replica = small("sessions").SnapshotSessionMachine(machine, self._limits, self._draw_limits(), side)
+        replica = small("sessions").SnapshotSessionMachine(machine, self._limits, self._wanted, side)
         replica.follow_levels(lambda index: self._level)
         replica.skipped = self._skipped
         return replica
@@ -97,6 +99,9 @@ class EntryBurst(ABC):
         elif kind < 0.97:
             self._hand_over()
         elif self._level >= session_commands.MACHINE_LEVEL:
+            if rng.happens(0.3):  # as when results have differed
+                self._replica.state.suspect(self._index)
+                self._replica.state.is_urgent = True
             self._apply([self._replica.state.command()])
             self._comparisons.begin(self._replica, self._index)
         self._comparisons.advance(self._apply)
@@ -122,6 +127,8 @@ class EntryBurst(ABC):
         id = rng.pick([*self._sessions] * 10 + [1])
         _, lowest, _ = self._sessions.get(id, (0, 1, None))
         highest = self._highest.get(id, 0)
+        if rng.happens(0.02):
+            highest += 2**40
         first = max(highest + rng.pick((1, 1, 1, 1, 3, 0, -1, -3)), 1)
         lowest = min(rng.pick((lowest, lowest, lowest + 1, lowest + 3, first, first)), first)
         sequences = range(first, first + rng.between(1, 3))
@@ -159,11 +166,18 @@ class EntryBurst(ABC):
         return Entry(self._index, 1, COMMAND, data, self._now_ms)
 
     def _apply(self, commands: list[bytes]) -> None:
+        for data in commands:
+            if not data.startswith(revocations.PREFIX):  # the model shares the decoder, and would refuse them too
+                check_equal("C1", "the kind of a decoded command", session_commands.decode(data).kind, data[0])
+        self._apply_entries([self._entry(data) for data in commands])
+
+    def _apply_entries(self, entries: list[Entry]) -> int:
+        """Return how many of the entries have taken the fast path."""
         replica = self._replica
-        entries = [self._entry(data) for data in commands]
         expected = [self._model.read(each, self._level, self._skipped.get(each.index) == 1) for each in entries]
         replies = replica.apply_puts(entries)
-        replies += map(replica.apply, entries[len(replies) :])
+        fast = len(replies)
+        replies += map(replica.apply, entries[fast:])
         for entry, reply, answer in zip(entries, replies, expected, strict=True):
             if (reply.outcome, None if reply.outcome == "invalid" else reply.value) != answer:
                 raise InvariantError("C1", f"the entry {entry.data!r} gets {reply} instead of {answer}")
@@ -174,6 +188,7 @@ class EntryBurst(ABC):
                 raise InvariantError("T3", "a skipped command is not followed by a snapshot and a comparison")
         self._skipped.clear()
         self._check_replica()
+        return fast
 
     def _check_replica(self) -> None:
         replica = self._replica
@@ -194,13 +209,15 @@ class EntryBurst(ABC):
         """Let the replica put its own limits in force, as a new leader does."""
         if command := self._replica.amendment(self._level):
             self._apply([command])
-            check_equal("C5", "the limits", session_commands.set_limits(self._replica.limits.encode()), command)
+        if command or self._level >= session_commands.CLOSING_LEVEL:
+            check_equal("C5", "the limits", vars(self._replica.limits), vars(self._wanted))
             check_equal("C5", "a second amendment", self._replica.amendment(self._level), None)
 
     def _hand_over(self) -> None:
         """Read a snapshot while entries are applied, and let the other replica catch up."""
         self._comparisons.cancel()
-        replica, successor = self._replica, self._lagging
+        replica = self._replica
+        successor = self._lagging
         late = replica.snapshot()
         data = b"".join(replica.snapshot())
         self._apply(self._session_commands())
@@ -209,7 +226,8 @@ class EntryBurst(ABC):
         successor.restore(chunked(self._rng, data))
         check_equal("N4", "the snapshot of a restored replica", b"".join(successor.snapshot()), data)
         check_equal("M16", "whether a restore calls for a comparison", successor.state.suspect_index is not None, True)
-        self._replica, self._lagging = successor, replica
+        self._replica = successor
+        self._lagging = replica
         self._tables.check("the restored replica", successor, self._index)
         self._check_machines()
 
@@ -230,6 +248,26 @@ class StoreEntries(EntryBurst):
 
     def _check_machines(self) -> None:
         _check_store(self._replica._machine, self._reference.machine)
+
+    def finish(self) -> None:
+        super().finish()
+        if self._rng.happens(0.4):
+            StoreEntries(self._rng)._fill()
+
+    def _fill(self) -> None:
+        """Send runs of ever larger puts. They take the fast path, but not past the quota."""
+        self._level = FEATURE_LEVEL
+        quota = session_commands.plain(encode(("set-quota", MAX_VALUE_BYTES + 10_000, False)))
+        limits = session_commands.set_limits(small("session_table").SessionLimits().encode())
+        self._apply([session_commands.register(), limits, quota])
+        for value in b"", b"v", bytes(MAX_VALUE_BYTES // 2):
+            entries = []
+            for key in KEYS[:3]:
+                self._index += 1
+                data = session_commands.in_session(1, self._index, 1, encode(("put", key, value)))
+                entries.append(Entry(self._index, 1, COMMAND, data, self._now_ms))
+            if self._apply_entries(entries) < len(entries) and len(value) <= 1:
+                raise InvariantError("C6", "a run of small puts is applied one by one")
 
 
 class MachineEntries(EntryBurst):
@@ -279,6 +317,9 @@ class MachineEntries(EntryBurst):
         self._replica.restore([initial])
         check_equal("N4", "the snapshot after a return to the start", b"".join(self._replica.snapshot()), initial)
         _check_store(self._replica.side.store, self._new_machines()[1])
+        check_incomparable(self._rng)
+        check_healing()
+        user_machine.check_capabilities(self._rng)
         session_refusals.check_faulty_machine(self._rng, self._replica)
 
 

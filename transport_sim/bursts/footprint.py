@@ -10,12 +10,19 @@ from quorate.transport_sim.world.checker_state import InvariantError
 
 def check_footprint(promise: str, used: object, restored: object, spare: Mapping[str, float]) -> None:
     """Compare the sizes of two replicas' containers. `spare` has the surplus allowed for lazily cleaned attributes."""
-    for path, surplus in (_sizes(used) - _sizes(restored)).items():
+    for path, surplus in (sizes_in(used) - sizes_in(restored)).items():
         if surplus > max(spare.get(name, 0) for name in path):
             raise InvariantError(promise, f"{'.'.join(path)} holds {surplus} more items than after a restore")
 
 
-def _sizes(root: object) -> Counter[tuple[str, ...]]:
+def check_tables(tables: list[object], store: object) -> None:
+    """Check that the parts of a store that are freed gradually are all that can grow large. Its history is bounded."""
+    for name, part in vars(store).items():
+        if name != "_history" and not any(part is table for table in tables) and sizes_in(part).total():
+            raise InvariantError("N11", f"after a restore, the old store's {name} would be freed in one step")
+
+
+def sizes_in(root: object) -> Counter[tuple[str, ...]]:
     """Count the items in the containers that an object leads to, by the names of the attributes on the way."""
     sizes: Counter[tuple[str, ...]] = Counter()
     seen = set()

@@ -13,11 +13,11 @@ from quorate.raft.machines.kv_commands import MAX_VALUE_BYTES
 from quorate.transport_sim.workloads import malformed
 from quorate.transport_sim.workloads.queue_model import NewJob, Report
 from quorate.transport_sim.workloads.store import encode, small
-from quorate.transport_sim.workloads.store_model import Command
+from quorate.transport_sim.workloads.store_model import Command, State
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
-from .damage import check_equal, chunked, flipped, refusal, spoiled, truncated
+from .damage import check_equal, check_truncation, chunked, flipped, refusal, spoiled, truncated
 
 _TOO_LONG = bytes(MAX_VALUE_BYTES + 1)
 _WRONG: dict[type, tuple[object, ...]] = {bytes: ("text", _TOO_LONG), int: (200.0, 2**63, -(2**63) - 1)}
@@ -58,8 +58,7 @@ def check_requests(rng: RandomSource, store: KeyValue, request: Command, is_comm
     for short in truncated(rng, data), data[:-1]:
         result = store.apply(short)
         _check_invalid(short, result)
-        if "follow its end" in str(result.problem) or "it must have" in str(result.problem):
-            raise InvariantError("C2", f"the truncated command {short!r} is refused because {result.problem}")
+        check_truncation(result.problem)
 
 
 def _check_query(store: KeyValue, data: bytes) -> None:
@@ -95,14 +94,21 @@ def _out_of_bounds() -> list[bytes]:
     ]
 
 
-def check_snapshots(rng: RandomSource, store: KeyValue, data: bytes) -> None:
-    """Restore damaged copies of a store's snapshot."""
+def check_snapshots(rng: RandomSource, store: KeyValue, state: State) -> None:
+    """Restore damaged copies of the snapshot of a store, which is in this state."""
+    data = b"".join(store.snapshot())
     error = small("kv_commands").MalformedCommand
     # The earliest format may end after any key.
     short = data[:3] + truncated(rng, data[3:]) if store.revision else data[:-1]
-    wrong = rng.pick((short or b"\1", short or b"\1", data + b"\1", b"\0\0\4" + data[3:]))
-    refusal("A6", "a snapshot of the wrong length or format", error, store.restore, [wrong])
-    refusal("A6", "an endless snapshot", error, store.restore, chain([flipped(rng, data)], _zeros()))
+    if store.revision and state.items and rng.happens(0.1):
+        short = data[: 8 - len(state.snapshot["keys"])]  # just after their number
+    check_truncation(refusal("A6", "a truncated snapshot", error, store.restore, [short or b"\1"]))
+    what, wrong = rng.pick(list(_inconsistent(data, state)))
+    refusal("A6", f"a snapshot with {what}", error, store.restore, [wrong])
+    at = rng.between(0, len(data))
+    refusal(
+        "A6", "an endless snapshot", error, store.restore, chain([data[:at], b"\xff" * rng.between(1, 30)], _zeros())
+    )
     other = type(store)()
     try:
         other.restore(chunked(rng, flipped(rng, data)))
@@ -110,6 +116,24 @@ def check_snapshots(rng: RandomSource, store: KeyValue, data: bytes) -> None:
         return
     keys = [key for key, _ in other.items()]
     check_equal("A6", "the order of the keys from a damaged snapshot", list(other._order.since(b"")), keys)
+
+
+def _inconsistent(data: bytes, state: State) -> Iterator[tuple[str, bytes]]:
+    """Yield snapshots with one mistake each that a random byte would seldom make."""
+    yield "a further byte", data + b"\1"
+    yield "a later format", b"\0\0\4" + data[3:]
+    if not state.is_level_5:
+        return
+    head, leases, changes, keys = state.snapshot.values()
+    details = data[len(head + leases + changes) : -len(keys)]
+    lease = b"\xff" * 24
+    for what, rows in ("a lease twice", [lease + b"\0"] * 2), ("an unknown kind of lease", [lease + b"\3"]):
+        count = (len(state.leases) + len(rows)).to_bytes(8)
+        yield what, b"".join((head, leases[:8], count, *rows, leases[16:], changes, details, keys))
+    yield "a checkpoint before its changes", head + leases + changes + bytes(8) + details[8:] + keys
+    if state.items:
+        yield "an unknown lease", data[:-8] + lease[:8]
+        yield "more keys than it says", data + keys[8:]
 
 
 def _zeros() -> Iterator[bytes]:

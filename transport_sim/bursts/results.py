@@ -9,16 +9,15 @@ from typing import Any
 from quorate.raft.machines import result_codec, side_store
 from quorate.raft.machines.result_codec import MAX_DEPTH, Budget, MalformedResult, TooManyValues, UnsupportedResult
 from quorate.raft.machines.session_commands import StoreBytes
-from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
-from .damage import check_equal, flipped, refusal, truncated
+from .damage import check_equal, check_truncation, flipped, refusal, truncated
 
 VALUES = 50
 
 _KEYS = ("", "a", "é", b"", b"a", (), ("a",))
 _SCALARS = (None, True, False, 0, 17, -255, 2**140, 2.5, -7.25, "text" * 70, *_KEYS)
-_UNSUPPORTED = (frozenset(), "\ud800", StoreBytes(), 1j)
+_UNSUPPORTED: tuple[object, ...] = (frozenset(), "\ud800", StoreBytes(), 1j)
 
 
 def draw_value(rng: RandomSource, depth: int = 2) -> Any:
@@ -94,8 +93,7 @@ def _check_budget(data: bytes, cost: int) -> None:
 def _check_damaged(rng: RandomSource, data: bytes) -> None:
     """Each value has one encoding, and any other bytes are refused."""
     error = refusal("C4", "a truncated value", MalformedResult, result_codec.decode, truncated(rng, data))
-    if "follow its end" in str(error):
-        raise InvariantError("C2", f"a truncated value is refused because {error}")
+    check_truncation(error)
     pairs = [encoded(rng.pick((*_KEYS, []))) + data for _ in range(2)]
     number = b"i" + encoded(rng.pick((b"01", b"F", b"-0", b" 1", b"")))[1:]
     for damaged in flipped(rng, data), rng.pick((data + b"n", _container(b"m", pairs), number)):

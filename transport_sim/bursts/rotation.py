@@ -8,7 +8,7 @@ from functools import partial
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
-from . import entries, results, store
+from . import entries, indexes, results, store
 
 SECONDS_PER_BURST = 2  # of a run; bursts then take about 3 % of its time
 
@@ -24,6 +24,7 @@ BURSTS: tuple[tuple[str, Burst], ...] = (
     ("cache commands", partial(store.run, store.CacheBurst)),
     ("commands during upgrades", store.run_upgrades),
     ("results", results.run),
+    ("changes to indexes", indexes.run),
 )
 
 

@@ -11,7 +11,7 @@ from quorate.raft.machines.errors import OutOfBounds
 from quorate.raft.machines.kv import DONE
 from quorate.raft.machines.kv_ranges import after_prefix
 from quorate.transport_sim.workloads import queue_requests
-from quorate.transport_sim.workloads.store import FIRST_COMMAND, CheckedStore, Oracle, WakingWatcher
+from quorate.transport_sim.workloads.store import FIRST_COMMAND, CheckedStore, Oracle, WakingWatcher, small
 from quorate.transport_sim.workloads.store_model import Command
 from quorate.transport_sim.workloads.store_requests import EVICTABLE_KEYS, KEYS, StoreRequests
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -19,7 +19,7 @@ from quorate.transport_sim.world.rng import RandomSource
 
 from . import refusals
 from .damage import check_comparison, check_equal, chunked, refusal
-from .footprint import check_footprint
+from .footprint import check_footprint, check_tables
 
 MAX_WATCHES = 3
 _SPARE = {"_by_size": 8, "_freed_slots": 4 * queue_requests.MAX_JOBS, "_bounds": math.inf}
@@ -108,25 +108,31 @@ class StoreBurst:
             self._was_reset = False
 
     def finish(self) -> None:
-        """Check that the replica has accumulated nothing."""
+        """Resume watches from anywhere in the past, and check that the replica has accumulated nothing."""
+        for _ in range(5):
+            revision = max(self._replica.expected.revision - self._rng.between(0, 45), 1)
+            self._replica.watcher(self._oracle.encode(self._requests.changes(self._rng, revision)))()
         for watch in self._watches:
             watch.close()
         restored = CheckedStore(self._oracle, 1)
-        self._replica.drop_snapshot()
-        self._replica.read(self._oracle.encode(("range", b"", None, 1000)))
         restored.restore(self._replica.snapshot())
         self._replica.drop_snapshot()
         self._replica.read(self._oracle.encode(("range", b"", None, 1000)))
         check_footprint("C6", self._replica.store, restored.store, _SPARE)
+        check_tables(small("kv").tables_of(restored.store), restored.store)
+        restored.store._reset()
+        check_footprint("C12", restored.store, self._oracle.module.KeyValue(), {})
 
     def _command(self) -> Command:
+        if self._rng.happens(0.03):
+            return "transaction", (), (("put-ttl", self._rng.pick(self.keys), b"", 3_600_000),), ()
         return self._requests.command(self._rng, is_plain=False)
 
     def _query(self) -> Command:
-        return self._requests.query(self._rng)
+        return ("get", self._rng.pick(self.keys)) if self._rng.happens(0.1) else self._requests.query(self._rng)
 
     def _blocking_query(self) -> Command:
-        revision = self._replica.expected.revision + self._rng.pick((4, 1, 1, 1, -2, -6, -12, -20))
+        revision = self._replica.expected.revision + self._rng.pick((4, 1, 1, 1, -2, -6, -12, -20, -40))
         return self._requests.changes(self._rng, max(revision, 1))
 
     def _apply(self, command: Command) -> None:
@@ -163,8 +169,7 @@ class StoreBurst:
             successor = self._replica.pickled()
             watches = []
         else:
-            store = self._replica.store
-            refusals.check_snapshots(rng, store, b"".join(store.snapshot()))
+            refusals.check_snapshots(rng, self._replica.store, self._replica.expected)
             successor.restore(chunked(rng, b"".join(self._replica.snapshot())))
         list(successor.snapshot())
         self._lagging = self._replica, self._watches
@@ -260,6 +265,11 @@ class UpgradeBurst(StoreBurst):
             self._level = 5 if self._level < 5 else FEATURE_LEVEL
         super().step()
         self._replica.__quorate_setup__(self._level, False)
+
+    def _blocking_query(self) -> Command:
+        """Prefer watches that are waiting for any change when the level rises."""
+        *_, flags = query = super()._blocking_query()
+        return self._rng.pick((query, ("changes", b"", True, self._replica.expected.revision + 1, flags)))
 
     def _command(self) -> Command:
         rng = self._rng

@@ -7,14 +7,22 @@ from types import SimpleNamespace
 from typing import Any
 
 from quorate.raft.machines import result_codec
+from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.errors import UnsupportedResult
 from quorate.transport_sim.world.rng import RandomSource
 
-RESULTS = (None, None, b"", b"long" * 30, "text", [1, {2: 3.5}], frozenset())
+from .damage import check_equal
+
+RESULTS: tuple[object, ...] = (None, None, b"", b"long" * 30, "text", [1, {2: 3.5}], frozenset())
 """A command is an index into these."""
 PERIOD_MS = 200
 
 _OPTIONAL = (("read",), ("watcher",), ("pass_time", "due_ms"), ("encode_result", "decode_result"))
+_CAPABILITIES = {
+    "snapshots": ("snapshot", "restore"),
+    "numbering": ("snapshot", "restore", "skip_numbers"),
+    "command_name": ("command_name",),
+}
 
 
 class MachineError(Exception):
@@ -71,6 +79,19 @@ def with_methods(names: Iterable[str]) -> Any:
     """Return a comparable machine that has only these methods of its `tally`."""
     tally = Tally()
     return SimpleNamespace(tally=tally, comparable=True, **{name: getattr(tally, name) for name in names})
+
+
+def check_capabilities(rng: RandomSource) -> None:
+    """A capability needs all its methods. An attribute that has the name of one does not count."""
+    for capability, names in _CAPABILITIES.items():
+        for lacking in (None, *names):
+            machine = SimpleNamespace(**{name: rng.pick((None, 7)) if name == lacking else print for name in names})
+            has_it = getattr(Capabilities(machine), capability) is not None
+            check_equal("M14", f"whether a machine without {lacking} has {capability}", has_it, lacking is None)
+    for unversioned, name in (Tally(), "Tally"), (SimpleNamespace(name="own", version=3), "own"):
+        can = Capabilities(unversioned)
+        found = can.display_name, can.declared_name, can.versions
+        check_equal("M15", "how an unversioned machine is described", found, (name, "", (1, 1)))
 
 
 class Reference:

@@ -50,7 +50,7 @@ SMALL_LIMITS = {
         "MAX_PREVIOUS_BYTES": 32,
         "MAX_SUMMARIES": 4,
     },
-    "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 2, "_SHARE": 2, "MAX_ANSWER_BYTES": 120},
+    "kv_ranges": {"_BLOCK": 2, "_RUN": 4, "_STEPS": 1, "_DEAD": 1, "_SHARE": 2, "MAX_ANSWER_BYTES": 120},
     "kv_sorted": {"_BLOCK": 2},
     "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "MAX_EXPIRED": 2},
     "kv_transactions": {"MAX_ANSWER_BYTES": 34},
@@ -371,7 +371,7 @@ class CheckedStore:
             raise InvariantError("C6", f"at log time {self.now_ms} ms the store has {found}")
         if store.used_bytes != expected.used_bytes:
             raise InvariantError("C6", f"the store counts {store.used_bytes} bytes instead of {expected.used_bytes}")
-        if expected.evicts and store.eviction_usage() != expected.eviction_usage:
+        if store.eviction_usage() != expected.eviction_usage:
             found = f"{store.eviction_usage()} instead of {expected.eviction_usage}"
             raise InvariantError("C6", f"the evictable keys' size, budget and evictions are {found}")
 
