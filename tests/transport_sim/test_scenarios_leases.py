@@ -11,6 +11,8 @@ from quorate.raft.errors import ReadFailed
 from quorate.raft.leader import Leader
 from quorate.raft.members.eligibility import Eligibility
 from quorate.raft.messages import HeartbeatEcho, TimeoutNow, VoteReply
+from quorate.transport_sim.checks.contacts import Contact
+from quorate.transport_sim.checks.statements import Statements
 from quorate.transport_sim.checks.step import Step
 from quorate.transport_sim.checks.tenures import TenureChecker
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -19,6 +21,15 @@ from tests.support.scenario import Scenario
 E = 1000
 DRIFT_PPM = 200_000
 STALE = "(a lease read at n1 sees|n1 serves a read, .* the lease has expired)"
+
+
+@pytest.fixture
+def only_reads_are_checked(monkeypatch):
+    """Turn off the checks that would notice a missing safeguard before any read is stale."""
+    monkeypatch.setattr(Step, "require", lambda *_: None)
+    monkeypatch.setattr(Contact, "check", lambda *_: None)
+    monkeypatch.setattr(Statements, "sent", lambda *_: None)
+    monkeypatch.setattr(TenureChecker, "turn_ended", lambda *_: None)
 
 
 def read_by_lease_until_another_leads(cluster, old):
@@ -139,7 +150,7 @@ def test_no_stale_read_under_clock_drift(seed):
 
 
 @pytest.mark.contract("L2")
-def test_reads_would_be_stale_without_the_clock_drift_allowance():
+def test_reads_would_be_stale_without_the_clock_drift_allowance(only_reads_are_checked):
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
         for seed in range(10):
             lease_under_drift(seed, 0)
@@ -172,11 +183,9 @@ def test_leader_paused_beyond_its_lease_serves_no_stale_read(seed):
 
 
 @pytest.mark.contract("L2")
-def test_reads_would_be_stale_without_the_lease_expiry_check(monkeypatch):
-    monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
+def test_reads_would_be_stale_without_the_lease_expiry_check(monkeypatch, only_reads_are_checked):
     monkeypatch.setattr(Leader, "lease_holds", lambda self, now: True)
     monkeypatch.setattr(Leader, "quorum_heard_ms", lambda self, now: now)
-    monkeypatch.setattr(TenureChecker, "turn_ended", lambda self, host: None)  # it would notice that first (H7)
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
         lease_over_a_pause(1)
 
@@ -206,8 +215,7 @@ def test_restarted_voter_keeps_its_lease_promise(seed):
 
 
 @pytest.mark.contract("L2", "E10")
-def test_reads_would_be_stale_if_a_voter_forgot_its_lease_promise(monkeypatch):
-    monkeypatch.setattr(Step, "require", lambda *_: None)  # the rules would notice first
+def test_reads_would_be_stale_if_a_voter_forgot_its_lease_promise(monkeypatch, only_reads_are_checked):
     make = Eligibility.__init__
     monkeypatch.setattr(Eligibility, "__init__", lambda self, node, now, has_past: make(self, node, now, False))
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
@@ -312,7 +320,7 @@ def test_leader_serves_no_lease_reads_after_sending_timeout_now():
 
 
 @pytest.mark.contract("L2", "L3")
-def test_leader_that_kept_its_lease_after_timeout_now_would_serve_stale_reads():
+def test_leader_that_kept_its_lease_after_timeout_now_would_serve_stale_reads(only_reads_are_checked):
     with pytest.raises(InvariantError, match=f"L2: {STALE}"):
         lease_in_a_transfer(told=False)
 

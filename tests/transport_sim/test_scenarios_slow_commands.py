@@ -19,7 +19,7 @@ def slow_down(cluster, id, milliseconds):
 
     def slow_apply(command):
         host.pause(1000 * milliseconds)
-        host._clock.ahead_us += 1000 * milliseconds
+        host.clock.ahead_us += 1000 * milliseconds
         return apply(command)
 
     def undo():

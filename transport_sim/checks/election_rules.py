@@ -7,7 +7,6 @@ from collections.abc import Iterable
 
 from quorate.raft import messages as wire
 from quorate.raft.candidate import Candidate, PreCandidate
-from quorate.raft.events.observer import VoteAnswered
 from quorate.raft.follower import Follower
 from quorate.raft.members.leader_loss import MemberDown
 
@@ -35,7 +34,6 @@ class ElectionRules:
         self._pre_votes: defaultdict[tuple[str, int], list[tuple[str, str] | None]] = defaultdict(list)
         self._silent = set(node.configuration.members) - {node.id}  # these two matter only before bootstrap
         self._refusing: set[str] = set()
-        self._require(node.eligibility.promised_until_ms >= self._promised_ms, "E10", "forgets its lease promise")
 
     def bootstrapped(self) -> None:
         """From now on, the node asks the other initial members whether a cluster exists (M12)."""
@@ -56,7 +54,6 @@ class ElectionRules:
     def on_heartbeat(self, message: wire.Heartbeat) -> None:
         node = self._node
         self._promised_ms = node.now + node.config.lease_promise_ms
-        self._require(node.eligibility.promised_until_ms == self._promised_ms, "L2", "miscounts its lease promise")
         self._require(self._step.kept_log(), "R2", "changes its log or its commit index without an append")
         self._step.owed[message.sender, wire.HeartbeatEcho] = "E11"
         if (message.term, message.round) > self._round:
@@ -137,18 +134,6 @@ class ElectionRules:
             objections.append(objection or ("E6", "while it may have a leader"))
         if node.outbox.hard_state_is_durable:
             step.owed[message.sender, wire.PreVoteReply] = "E5"
-            self._check_reason(message)
-
-    def _check_reason(self, message: wire.PreVoteRequest) -> None:
-        """Check the reason that the node gives its observer for the answer to a pre-vote."""
-        node, step = self._node, self._step
-        if node.tracer.events and type(event := node.tracer.events[-1]) is VoteAnswered:
-            is_true = {
-                "the term is not higher": message.term <= step.term,
-                "leader is heard": step.role.leader is not None,
-                "promised to elect nobody": node.now < node.eligibility.promised_until_ms,
-            }.get(event.reason, True)
-            self._require(is_true, "reports", "denies a pre-vote for a false reason: {}", event.reason)
 
     def on_vote_request(self, message: wire.VoteRequest) -> None:
         node, step = self._node, self._step
@@ -243,9 +228,7 @@ class ElectionRules:
             self.sticky_ms = 0
 
     def sent(self, receiver: str, message: wire.Message) -> None:
-        if type(message) is wire.HeartbeatEcho:
-            self._require(message.promise_ms == self._node.config.lease_promise_ms, "L2", "misstates its promise")
-        elif type(message) is wire.VoteRequest:
+        if type(message) is wire.VoteRequest:
             is_right = message.term < self._marked_term or message.transfer == (message.term == self._marked_term)
             self._require(is_right, "L3", "must mark the vote requests of a transfer, and no others: {}", message)
         elif type(message) is wire.PreVoteReply:

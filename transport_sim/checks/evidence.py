@@ -5,30 +5,15 @@ Unlike those of `rules.py`, these checks span several nodes, so they use the sim
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from quorate.raft.driver.requests import LEASE
-from quorate.raft.messages import Heartbeat, HeartbeatEcho, Message, ReadReply, TimeoutNow
+from quorate.raft.messages import Message, ReadReply
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host, Reply
 
 from .invariants import Checker
-from .quorums import FOREVER, NEVER, reached
-
-ROUNDING_US = 3_000  # clocks count whole milliseconds
-
-
-@dataclass
-class _Term:
-    """The messages that a leader has sent and received in its term, timed in simulator microseconds."""
-
-    rounds: dict[int, int] = field(default_factory=dict)  # when each round of heartbeats was sent
-    echoed: dict[str, int] = field(default_factory=dict)  # send time of the last round each member answered
-    promised: dict[str, int] = field(default_factory=dict)  # when each member's lease promise expires
-    timeout_now_us: int = FOREVER
+from .quorums import NEVER
 
 
 class _Run:
@@ -36,7 +21,6 @@ class _Run:
 
     def __init__(self, host: Host) -> None:
         node = host.node
-        self.terms: defaultdict[int, _Term] = defaultdict(_Term)
         self.confirmed_us = NEVER  # a quorum has confirmed the reads that arrived up to this time
         self.leased_us = NEVER  # a lease covered the reads that arrived up to this time
         self.open_reads = 0
@@ -52,6 +36,7 @@ class Evidence:
     def __init__(self, now_us: Callable[[], int], hosts: Sequence[Host], checker: Checker) -> None:
         self._now_us = now_us
         self._hosts = hosts
+        self._checker = checker
         self._memberships = checker.memberships
         self._committed = checker.committed
         self._runs: dict[str, _Run] = {}
@@ -68,32 +53,15 @@ class Evidence:
     # Messages
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
-        run = self._runs[host.id]
-        if type(message) is Heartbeat:
-            run.terms[message.term].rounds.setdefault(message.round, self._now_us())
-        elif type(message) is ReadReply:
+        if type(message) is ReadReply:
+            run = self._runs[host.id]
             self._count_heartbeat_responses(host, run)
             self._replies[_key(message)] = run.confirmed_us
-        elif type(message) is TimeoutNow:
-            term = run.terms[message.term]
-            term.timeout_now_us = min(term.timeout_now_us, self._now_us())
 
     def delivered(self, host: Host, message: Message) -> None:
-        if type(message) is HeartbeatEcho:
-            self._got_heartbeat_response(self._runs[host.id], message)
-        elif type(message) is ReadReply:
+        if type(message) is ReadReply:
             run = self._runs[host.id]
             run.confirmed_us = max(run.confirmed_us, self._replies.get(_key(message), NEVER))
-
-    def _got_heartbeat_response(self, run: _Run, message: HeartbeatEcho) -> None:
-        term = run.terms[message.term]
-        sent_us = term.rounds.get(message.round)
-        if sent_us is None:
-            return
-        _raise_to(term.echoed, message.sender, sent_us)
-        if message.promise_ms:
-            voter = next(host for host in self._hosts if host.id == message.sender)
-            _raise_to(term.promised, message.sender, sent_us + voter.lasts_us(message.promise_ms) + ROUNDING_US)
 
     # Reads
 
@@ -125,10 +93,13 @@ class Evidence:
     def _count_heartbeat_responses(self, host: Host, run: _Run) -> None:
         if run.led is None and host.node.leading is None:
             return
-        now_us = self._now_us()
+        # The node may have counted a quorum of any configuration that was in effect during this batch.
+        newest = host.node.configuration
         for term in _terms_led(host, run):
-            run.confirmed_us = max(run.confirmed_us, min(now_us, _reached(host, run, term.echoed)))
-            run.leased_us = max(run.leased_us, min(now_us, _reached(host, run, term.promised), term.timeout_now_us))
+            contact = self._checker.contact(host, term)
+            for configuration in (newest,) if newest is run.configuration else (run.configuration, newest):
+                run.confirmed_us = max(run.confirmed_us, contact.confirmed_us(configuration))
+                run.leased_us = max(run.leased_us, min(self._now_us(), contact.unrivalled_us(configuration)))
 
     # Batches
 
@@ -145,7 +116,8 @@ class Evidence:
     def _check_snapshot(self, host: Host, run: _Run) -> None:
         """Check that a snapshot carries the configuration as of its last entry, even if never installed (N4)."""
         snapshot = run.snapshot = host.node.snapshots.newest
-        assert snapshot is not None
+        if snapshot is None:
+            raise InvariantError("S6", f"{host.id} has forgotten its snapshot")
         membership = self._memberships.at(snapshot.index)
         if not membership.is_that_of(snapshot.configuration):
             raise InvariantError(
@@ -155,25 +127,10 @@ class Evidence:
             )
 
 
-def _terms_led(host: Host, run: _Run) -> list[_Term]:
+def _terms_led(host: Host, run: _Run) -> list[int]:
     """Return the terms that a node led at any point in this batch."""
     leads = None if host.node.leading is None else host.node.term
-    return [run.terms[term] for term in {run.led, leads} if term is not None]
-
-
-def _reached(host: Host, run: _Run, values: Mapping[str, int]) -> int:
-    """Return the highest of the voters' `values` that a quorum has reached, always counting the leader.
-
-    The quorum may be that of any configuration in effect during this batch.
-    """
-    values = {**values, host.id: FOREVER}
-    before, now = run.configuration, host.node.configuration
-    return reached(values, now) if now is before else max(reached(values, before), reached(values, now))
-
-
-def _raise_to(values: dict[Any, int], key: object, value: int) -> None:
-    if value > values.get(key, NEVER):
-        values[key] = value
+    return [term for term in {run.led, leads} if term is not None]
 
 
 def _key(reply: ReadReply) -> tuple[int, ...]:

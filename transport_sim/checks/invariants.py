@@ -2,7 +2,7 @@
 
 The checker keeps its own record of every node's log and disk, as chains (see `Chains`), and compares the node with that
 record. The cost of checking an event is therefore proportional to what the event changed. `durability.py` checks the
-disks of all nodes together.
+disks of all nodes together, and `statements.py` holds each node to its word.
 """
 
 from __future__ import annotations
@@ -13,13 +13,23 @@ from quorate.raft.entries import CONFIGURATION, Entry
 from quorate.raft.follower import Follower
 from quorate.raft.leader import Leader
 from quorate.raft.membership import Configuration
-from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, Message, VoteReply, VoteRequest
+from quorate.raft.messages import (
+    Append,
+    AppendAccepted,
+    Heartbeat,
+    HeartbeatEcho,
+    Message,
+    TimeoutNow,
+    VoteReply,
+    VoteRequest,
+)
 from quorate.raft.ready import Write
 from quorate.transport_sim.world.checker_state import CheckerState, InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
 from .committed import NOTHING, Chains, CommittedLog, InheritedState
+from .contacts import Contact
 from .durability import Durability, Election
 from .parts import (
     check_finishes_removal,
@@ -33,6 +43,7 @@ from .parts import (
 )
 from .quorums import is_quorum
 from .session_model import SessionModel
+from .statements import Statements
 
 _RECOUNT_EVERY = 16  # batches between recounts of a node's pending bytes, which take linear time
 
@@ -80,12 +91,15 @@ class Checker:
         )
         self._leaders: dict[int, str] = {}
         self._leader_chains: dict[int, list[int]] = {}  # term -> chain of the leader's log
+        self._statements = Statements(self._log, self._leader_chains)
+        self._contacts: dict[str, dict[int, Contact]] = {}  # by node and term, since the node started
 
     def branch(self, configuration: Configuration, cluster: int, sessions: SessionModel) -> Checker:
         """Return the checker of another cluster on the same hosts, see `clusters.py`."""
         other = Checker(configuration, (), self._election_timeout_ms, sessions, NOTHING, self._chains, True)
         other._hosts = self._hosts
         other._states = self._states
+        other._contacts = self._contacts
         other._durability = Durability(
             self._chains, other.committed, other.memberships, self._states, self._hosts, 0, cluster
         )
@@ -107,11 +121,12 @@ class Checker:
     def commands_up_to(self, index: int) -> list[bytes]:
         return self._commands[: self._commands_at[index]]
 
-    def has_heard_quorum(self, host: Host, since_ms: int) -> bool:
-        """Whether a leader has heard from a quorum at or after a time on its clock, or has had a new quorum since."""
-        state = self._states[host.id]
-        heard = [host.id, *(member for member, at_ms in state.echoes.items() if at_ms >= since_ms)]
-        return max(state.led_since_ms, state.rolled_ms) >= since_ms or is_quorum(heard, state.membership.voter_sets)
+    def contact(self, host: Host, term: int) -> Contact:
+        """Return the record of a term that a node leads, or has led since it started."""
+        contacts = self._contacts[host.id]
+        if term not in contacts:
+            contacts[term] = Contact(host, self._hosts)
+        return contacts[term]
 
     # Starts
 
@@ -120,6 +135,8 @@ class Checker:
         state = self._states[host.id]
         node = host.node
         self._hosts[host.id] = host
+        self._contacts[host.id] = {}
+        self._statements.started(host)
         if host.starts == 1:
             self._durability.began(host, self._initial_membership(host))
         elif host.disk.base[0] < state.installed_index:
@@ -164,6 +181,8 @@ class Checker:
 
     def delivered(self, host: Host, message: Message) -> None:
         state = self._states[host.id]
+        if host.node.config.lease_promise_ms:
+            self._statements.delivered(host, message)
         if type(message) is Heartbeat or type(message) is Append:
             if message.sender == state.down and message.term >= state.term:
                 state.down = None
@@ -171,6 +190,7 @@ class Checker:
             state.granted.add((message.sender, message.term, message.incarnation))
         elif type(message) is HeartbeatEcho and message.term == state.leads:
             state.echoes[message.sender] = max(host.now_ms, host.node.now)
+            self.contact(host, message.term).answered(message)
 
     def reported_down(self, host: Host, member: str) -> None:
         """Record that a node was told `member`'s process exited (contract E13)."""
@@ -185,8 +205,10 @@ class Checker:
         self._follow_turn(host, state)
         if node.configuration is not state.understood or state.memberships.newest is not state.membership:
             self._follow_membership(host, state)
-        if state.leads is not None and not state.votes:
-            check_takes_part(host, state)
+        if node.leading is not None:
+            self.contact(host, node.term).check(node.leading)
+            if not state.votes:
+                check_takes_part(host, state)
         if _has_unseen_commands(state, host):
             self._check_applied(host, state)
         if state.down is not None:
@@ -238,7 +260,6 @@ class Checker:
         state.understood = host.node.configuration
         state.membership = state.memberships.newest
         state.membership_index = state.memberships.newest_index
-        state.rolled_ms = host.node.now
         state.votes = any(host.id in half for half in state.membership.voter_sets)
 
     def _check_term(self, host: Host, state: CheckerState) -> None:
@@ -270,6 +291,7 @@ class Checker:
         if base <= state.applied_index:
             return
         self.installs += 1
+        self._statements.compare(host, "after installing a snapshot")
         if base >= len(self.committed):
             raise InvariantError("S5", f"{host.id} installs a snapshot of entry {base}, which is not committed")
         if host.has_machine and host.machine.commands != self.commands_up_to(base):
@@ -290,6 +312,7 @@ class Checker:
                 raise InvariantError("S2", f"leader {host.id} of term {state.leads} changed its entry {same + 1}")
             if same < state.commit_index:
                 raise InvariantError("R1", f"{host.id} truncates entry {same + 1} below its commit index")
+            self._statements.compare(host, "after truncating its log")
             del state.entries[same:]
             del state.chain[same + 1 :]
             state.memberships.truncate(same + 1)
@@ -328,7 +351,6 @@ class Checker:
             raise InvariantError("R3", f"{host.id} leads term {term} without a no-op of that term")
         self._durability.elected(host, Election(votes, counted_by, state.chain), self._log.terms)
         self._leader_chains[term] = state.chain
-        state.led_since_ms = host.node.now
         state.echoes = {}
 
     def _check_commit(self, host: Host, state: CheckerState, led: int | None) -> None:
@@ -358,7 +380,8 @@ class Checker:
             )
         for missing in range(len(self.committed), index + 1):
             entry = state.entries[missing - 1]
-            assert entry is not None
+            if entry is None:
+                raise InvariantError("S7", f"{host.id} has compacted entry {missing} before it was committed")
             self._log.add(entry, state.chain[missing], led)
         self._durability.check_committed(host, index, in_force(state))
 
@@ -386,12 +409,12 @@ class Checker:
         self._durability.changed(host, write)
 
     def disk_cut(self, host: Host, index: int) -> None:
+        self._statements.lost_power(host, index)
         self._durability.cut(host, index)
 
     def disk_lost(self, host: Host) -> None:
         """Record that a node's disk was replaced, which erases its votes."""
         self._durability.lost(host, self._initial_membership(host))
-        self._states[host.id].candidates.clear()
 
     def check_electable_member_exists(self) -> None:
         self._durability.check_electable_member_exists()
@@ -399,14 +422,22 @@ class Checker:
     def configurations(self) -> list[Membership]:
         return self._durability.configurations()
 
-    # Sent messages
+    # Answers and sent messages
+
+    def answered(self, host: Host) -> None:
+        self._statements.answered(host)
 
     def sent(self, host: Host, receiver: str, message: Message) -> None:
         """Check that the term, vote or entries that an outgoing message vouches for are on the sender's disk."""
         state = self._states[host.id]
         if message.term > state.disk_term and message.binds_term:
             raise InvariantError("E1", f"{host.id} sends {message!r} while its durable term is {state.disk_term}")
-        if type(message) is VoteReply:
+        self._statements.sent(host, receiver, message)
+        if type(message) is Heartbeat:
+            self.contact(host, message.term).sent(message)
+        elif type(message) is TimeoutNow:
+            self.contact(host, message.term).sent_timeout_now()
+        elif type(message) is VoteReply:
             self._check_vote(host, state, receiver, message)
         elif type(message) is VoteRequest:
             chain = state.disk_chain
@@ -417,6 +448,8 @@ class Checker:
             index = message.last_index
             if index >= len(chain) or not self._chains.ends_with(chain[index], index, message.last_term):
                 raise InvariantError("E1", f"{host.id} advertises entry {index}, which is not durable")
+            if self._names_cluster(message):
+                self._statements.advertised(host, message.term, chain[: index + 1])
         elif type(message) is AppendAccepted:
             leader_chain = self._leader_chains.get(message.term)
             index = message.match_index
@@ -426,9 +459,15 @@ class Checker:
                 index >= len(leader_chain) or state.disk_chain[index] != leader_chain[index]
             ):
                 raise InvariantError("R2", f"{host.id} acknowledges entry {index}, which differs from its leader's")
+            if leader_chain is not None and self._names_cluster(message):
+                self._statements.acknowledged(host, message.term, index)
         elif type(message) is HeartbeatEcho:
             # Checked at the end of the batch, which may still commit entries.
             state.reported.append((message.commit, state.disk_chain[message.commit : message.commit + 1]))
+
+    def _names_cluster(self, message: Message) -> bool:
+        """Whether it is clear which cluster the sender is in. If not, another may replace its log (assumption 3)."""
+        return bool(message.cluster) or not self.may_bootstrap
 
     def _check_vote(self, host: Host, state: CheckerState, candidate: str, message: VoteReply) -> None:
         voted = state.disk_term == message.term and state.disk_vote == candidate
@@ -442,8 +481,6 @@ class Checker:
             raise InvariantError(
                 "E1", f"{host.id} grants its vote in term {message.term} to {candidate} before the vote is durable"
             )
-        if state.candidates.setdefault(message.term, candidate) != candidate:
-            raise InvariantError("E1", f"{host.id} votes twice in term {message.term}")
 
     def _check_reported(self, host: Host, state: CheckerState) -> None:
         for commit, held in state.reported:

@@ -1,4 +1,4 @@
-"""The rules of a leader: commitment, check-quorum, leases, flow control, witnesses and transfers; see `rules.py`."""
+"""The rules of a leader: commitment, check-quorum, flow control, witnesses and transfers; see `rules.py`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.raft.entries import COMMAND
 from quorate.raft.leader import Leader
 from quorate.raft.membership import Configuration
 
-from .quorums import FOREVER, is_quorum, reached, voter_sets_of
+from .quorums import is_quorum, reached, voter_sets_of
 from .step import Step
 
 
@@ -19,7 +19,6 @@ class _Peer:
 
     heard_ms: int  # when `round` began
     round: int = 0  # the newest that it has answered
-    promised_ms: int = 0
     feature_level: int = 0
     match_index: int = 0
     matched_round: int = 0  # the leader's round when `match_index` last rose
@@ -85,18 +84,18 @@ class LeaderRules:
                 self._require(not is_bound, "D6", "keeps counting a disk that has lost acknowledged entries")
 
     def _on_heartbeat_response(self, peer: _Peer, message: wire.HeartbeatEcho) -> None:
-        now, timeout_ms, drift = self._node.now, self._config.election_timeout_ms, self._config.max_clock_drift_ppm
-        sent_ms = self._rounds_ms[message.round]
-        if message.round <= peer.round or sent_ms < self._rounds_ms[-1] - 2 * timeout_ms:
+        if message.round <= peer.round:
             return
-        peer.round, peer.heard_ms, peer.feature_level = message.round, sent_ms, message.feature_level
-        peer.promised_ms = sent_ms + message.promise_ms * (1_000_000 - drift) // (1_000_000 + drift)
+        now, timeout_ms = self._node.now, self._config.election_timeout_ms
+        peer.round = message.round
+        peer.heard_ms = self._rounds_ms[message.round]
+        peer.feature_level = message.feature_level
         progress = self._leader.progress[message.sender]
         if progress.may_send(self._config):
             peer.blocked = None
         elif peer.blocked is None or peer.blocked[0] is not progress.snapshot:
             peer.blocked = (progress.snapshot, now)
-        else:
+        elif now - peer.heard_ms <= timeout_ms:
             self._require(now - peer.blocked[1] <= timeout_ms, "R5", "does not resend an unanswered append or chunk")
 
     # State
@@ -149,17 +148,19 @@ class LeaderRules:
         if not is_new_round and not self._configuration.outgoing:
             return  # once a round is enough, except in a joint configuration, which is brief
         heard_ms = self.heard_ms
-        self._require(leader.quorum_heard_ms(now) == heard_ms, "L5", "misjudges when a quorum last responded")
         # The leader looks at its quorum once an interval.
         grace_ms = config.election_timeout_ms + 2 * self._pause_ms + interval_ms
         is_heard = now - max(heard_ms, self._since_ms) <= grace_ms
         self._require(is_heard, "E5", "still leads {} ms after the last round that a quorum answered", now - heard_ms)
         has_committed = self._node.log.commit_index >= self._first_index
         self._require(leader.has_committed == has_committed, "L1", "misjudges whether its term has committed an entry")
-        has_lease = config.lease_promise_ms and has_committed and not self._sent_timeout_now
-        end_ms = max(now, self._reached("promised_ms", FOREVER)) if has_lease else now
-        self._require(not leader.lease_holds(end_ms), "L2", "would rely on its lease for over {} ms", end_ms - now)
-        self._require(end_ms == now or leader.lease_holds(now), "L2", "does not use its lease")
+        if not (has_committed and config.lease_promise_ms):
+            self._require(not leader.lease_holds(now), "L2", "has a lease without promises, or before its first commit")
+        elif not (self._sent_timeout_now or leader.lease_holds(now)):
+            # `contacts.py` checks that a lease is not too long. No allowance for drift makes it this short.
+            round = self._reached("round", leader.round)
+            is_recent = round > 0 and now - self._rounds_ms[round] < config.lease_promise_ms // 4
+            self._require(not is_recent, "L2", "does not use its lease")
         if is_new_round and self._configuration.witnesses:
             self._check_witness_mode()
         if self._node.back_off.due_ms != self._back_off[0]:

@@ -68,7 +68,8 @@ class MembershipRequests:
     ) -> None:
         request.waits = False
         if error is None:
-            assert isinstance(index, int)
+            if not isinstance(index, int):
+                raise InvariantError("M1", f"{host.id} answers a membership change with {index!r}, not with an index")
             self._successes.append((host, changes, request, index))
         elif isinstance(error, (NotCaughtUp, MemberTooOld, SilentVoters)):  # the member may have become a learner
             request.parts = {member: LEARNER for member, part in request.parts.items() if part == VOTER}

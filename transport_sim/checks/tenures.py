@@ -134,9 +134,13 @@ class TenureChecker:
 
     def _check_expiry(self, host: Host, expires_ms: int) -> None:
         """Check that a tenure would end in time if its member stopped or heard nothing more."""
-        config = host.node.config
-        since_ms = expires_ms - config.election_timeout_ms * (1 + 2 * config.quiescent_timeouts)
-        if since_ms > host.node.now or not self._checker.has_heard_quorum(host, since_ms):
+        node = host.node
+        timeout_ms = node.config.election_timeout_ms
+        contact = self._checker.contact(host, node.term)
+        is_alone = len(node.configuration.members) == 1  # then it announces its pauses to nobody
+        pause_ms = node.config.quiescent_timeouts * timeout_ms if is_alone else contact.pause_ms
+        overrun_us = contact.overrun_us(expires_ms, timeout_ms + 2 * pause_ms)
+        if overrun_us > 0:
             raise InvariantError(
-                "H7", f"the tenure of {host.id} lasts until {expires_ms} ms, but no majority was heard at {since_ms} ms"
+                "H7", f"the tenure of {host.id} would last {overrun_us // 1000} ms too long if no majority was heard"
             )

@@ -7,16 +7,25 @@ from dataclasses import dataclass
 from quorate.raft.errors import TransferFailed
 from quorate.raft.events.observer import CampaignWon, TransferBegun, TransferEnded
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.host import TURN_DELAY_US, Host
+
+from .contacts import ROUNDING_US
 
 
 @dataclass(frozen=True)
 class Begun:
-    """A leadership transfer in progress, which must end by `until_ms` on the node's clock."""
+    """A leadership transfer in progress, which must end by `until_ms` on the node's clock.
+
+    Attributes:
+        until_us: the same in true time; None if the host is stalled, or its program can stall the node.
+        changes: the host's count of them, which shows a later pause or jump of its clock.
+    """
 
     term: int
     target: str
     until_ms: int
+    until_us: int | None
+    changes: int
 
 
 class Transfers:
@@ -39,7 +48,11 @@ class Transfers:
         self._leaders[event.term] = host.id
 
     def begun(self, host: Host, event: TransferBegun) -> None:
-        self._begun[host.id] = Begun(event.term, event.target, host.node.now + self._timeout_ms)
+        until_us = None
+        if host.program is None and not host.is_paused:
+            lasts_us = host.lasts_us(self._timeout_ms + host.clock.set_back_ms)
+            until_us = host.clock.true_us + lasts_us + TURN_DELAY_US + ROUNDING_US
+        self._begun[host.id] = Begun(event.term, event.target, host.node.now + self._timeout_ms, until_us, host.changes)
 
     def ended(self, host: Host, event: TransferEnded) -> None:
         begun = self._begun.pop(host.id, None)
@@ -92,6 +105,9 @@ class Transfers:
 
     def _check_end(self, host: Host, begun: Begun, event: TransferEnded) -> None:
         node = host.node
+        if begun.until_us is not None and host.changes == begun.changes and host.clock.true_us > begun.until_us:
+            late_ms = (host.clock.true_us - begun.until_us) // 1000
+            raise InvariantError("L3", f"{host.id} ends its leadership transfer to {begun.target} {late_ms} ms late")
         led = [term for term, leader in self._leaders.items() if term > begun.term and leader == begun.target]
         if event.succeeded and not any(term <= node.term for term in led):
             raise InvariantError(

@@ -51,7 +51,6 @@ class CheckerState:
         self.memberships = MembershipHistory(0, Membership())  # the configurations in the node's log
         self.membership = Membership()  # the newest configuration as of the last batch
         self.membership_index = 0  # log index of `membership`
-        self.rolled_ms = 0  # when `membership` took effect
         self.votes = False  # whether the node is a voter in `membership`
         self.understood: Configuration | None = None  # the node's own decoding of `membership`
         self.disk_term = 0
@@ -66,8 +65,6 @@ class CheckerState:
         self.role: object = None  # the node's role after the last batch
         self.down: str | None = None  # the peer reported dead, unless it has been heard from since
         self.granted: set[tuple[str, int, int]] = set()  # votes received: (voter, term, incarnation)
-        self.candidates: dict[int, str] = {}  # by term: the candidate that got this disk's vote
-        self.led_since_ms = 0
         self.echoes: dict[str, int] = {}  # while leading: arrival time of each member's last heartbeat response
         self.reported: list[tuple[int, list[int]]] = []  # commit indexes reported in this batch, with chains
         self.turns = 0

@@ -129,7 +129,7 @@ class Host:
     """
 
     # CPython reads the attributes of an object more slowly once it has 30 of them outside of slots.
-    __slots__ = ("__dict__", "_clock", "_rng", "_world", "actor", "disk", "id", "machine", "node", "sessions", "starts")
+    __slots__ = ("__dict__", "clock", "_rng", "_world", "actor", "disk", "id", "machine", "node", "sessions", "starts")
 
     level: int | None = DEBUG
 
@@ -161,7 +161,7 @@ class Host:
         self._stop_index = 0  # the applied index when a clean stop began
         self._latest_ms = 0  # the node's time after its last batch
         self._rng = world.rng.fork(id)
-        self._clock = SimClock(world.scheduler, self._rng.between(0, 3_600_000_000), drift_ppm)
+        self.clock = SimClock(world.scheduler, self._rng.between(0, 3_600_000_000), drift_ppm)
         self._restores = world.rng.fork(f"restores {id}")
         self._snapshots = world.rng.fork(f"snapshots {id}")
         self._slices = world.rng.fork(f"slices {id}")
@@ -184,7 +184,7 @@ class Host:
 
     @property
     def now_ms(self) -> int:
-        return self._clock.now_ms()
+        return self.clock.now_ms()
 
     @property
     def feature_level(self) -> int:
@@ -212,7 +212,7 @@ class Host:
 
     def lasts_us(self, milliseconds: int) -> int:
         """Return how much virtual time passes while the host's clock advances by `milliseconds`."""
-        return self._clock.lasts_us(milliseconds)
+        return self.clock.lasts_us(milliseconds)
 
     def start(self) -> None:
         """Start the `program`, or else a bare node, unless the disk is corrupt."""
@@ -234,7 +234,7 @@ class Host:
         known = None if self.joins else world.configuration
         restored = self.load(known)
         seed = self._rng.between(0, (1 << 30) - 1)
-        node = Node(self.id, known, world.programs.config(self.id), restored, seed, self._clock.now_ms())
+        node = Node(self.id, known, world.programs.config(self.id), restored, seed, self.clock.now_ms())
         machine = self.new_machine()
         stack = build_stack(
             node,
@@ -247,7 +247,7 @@ class Host:
             accepted=self.accepted,
             make_spare=self.new_spare,
         )
-        ports = (node, self._clock, self.new_timer(self.tell), self, self.disk, stack.top, self)
+        ports = (node, self.clock, self.new_timer(self.tell), self, self.disk, stack.top, self)
         restorer = self.new_restorer()
         if world.setting.boards:
             behaviour = RaftActor(*ports)
@@ -286,7 +286,7 @@ class Host:
         return self.machine
 
     def new_timer(self, fire: Callable[[object], None]) -> SimTimer:
-        self.timer = SimTimer(self._world.scheduler, self._clock, fire)
+        self.timer = SimTimer(self._world.scheduler, self.clock, fire)
         return self.timer
 
     def new_restorer(self) -> SimRestorer:
@@ -466,7 +466,7 @@ class Host:
 
     def jump_clock(self, by_us: int) -> None:
         """Make the clock jump forward or back."""
-        self._clock.jump(by_us)
+        self.clock.jump(by_us)
         self.changes += 1
         if self.actor is not None:
             self.timer.follow_clock()
@@ -563,6 +563,8 @@ class Host:
                 error.__traceback__ = None  # a reference cycle, which would keep the whole stack
             if error is not None and (what != "read" or isinstance(error, ReadFailed)):  # a query may raise anything
                 world.audit.failed(self, subject, error, asked_ms)
+            if error is None:
+                world.checker.answered(self)
             if world.has_clients:
                 world.coverage.answered(error, result)
                 reply(error, result)
@@ -636,7 +638,7 @@ class Host:
         return self.is_overloaded or self._lateness.strikes("busy", self._world.setting.busy)
 
     def turn_ended(self) -> None:
-        self._clock.ahead_us = 0
+        self.clock.ahead_us = 0
         now = self.node.now
         if now < self._latest_ms:
             raise InvariantError("E9", f"time went back from {self._latest_ms} to {now} ms on {self.id}")
@@ -667,7 +669,7 @@ class Host:
             self.slicer.linger(lasts_us // 1000)
         elif lasts_us:
             self.pause(lasts_us)
-            self._clock.ahead_us = lasts_us
+            self.clock.ahead_us = lasts_us
         setting = self._world.setting
         probability = setting.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
         if setting.boards or not rng.strikes("failing-snapshot", probability):  # a failure stops a board
@@ -750,6 +752,7 @@ class Checker(Protocol):
     def started(self, host: Host) -> None: ...
     def configurations(self) -> list[Membership]: ...
     def disk_lost(self, host: Host) -> None: ...
+    def answered(self, host: Host) -> None: ...
     def delivered(self, host: Host, message: Message) -> None: ...
     def reported_down(self, host: Host, member: str) -> None: ...
     def sent(self, host: Host, receiver: str, message: Message) -> None: ...

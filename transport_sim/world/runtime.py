@@ -193,6 +193,7 @@ class SimClock:
 
     Attributes:
         ahead_us: the time spent in the current batch; virtual time catches up afterwards.
+        set_back_ms: the sum of all backward jumps, rounded up.
     """
 
     def __init__(self, scheduler: Scheduler, offset_us: int, drift_ppm: int) -> None:
@@ -200,10 +201,17 @@ class SimClock:
         self._offset_us = offset_us
         self._rate_ppm = 1_000_000 + drift_ppm
         self.ahead_us = 0
+        self.set_back_ms = 0
+
+    @property
+    def true_us(self) -> int:
+        """The virtual time, which only checks may know."""
+        return self._scheduler.now_us
 
     def jump(self, by_us: int) -> None:
         """Make the clock jump forward or back, but never below 0."""
         self._offset_us = max(self._offset_us + by_us, 0)
+        self.set_back_ms -= min(by_us, 0) // 1000
 
     def now_ms(self) -> int:
         return ((self._scheduler.now_us + self.ahead_us) * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
@@ -211,6 +219,10 @@ class SimClock:
     def lasts_us(self, milliseconds: int) -> int:
         """Return how much virtual time passes while the clock advances by `milliseconds`."""
         return milliseconds * 1_000_000_000 // self._rate_ppm
+
+    def reading_ms(self, true_us: int) -> int:
+        """Return what the clock will show at a virtual time, unless it jumps."""
+        return (true_us * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
 
     def when_us(self, time_ms: int) -> int:
         """Return the virtual time at which the clock shows `time_ms`."""
