@@ -63,7 +63,6 @@ class Cluster:
         tenures: runs and checks the logic behind leader-only jobs.
         role_changed: a hook, called with (host, role) when a node changes its role.
         overheard: an optional hook, called with (receiver, message) for each delivered message.
-        looked_at: a hook, called with a host after each of its batches was checked.
         turn_checks: further checks, called with a host after each of its batches.
         storage_failed: a hook, called with a host whose node stopped because its disk failed.
         trace: the trace recorder, which registers itself here, or None.
@@ -85,7 +84,6 @@ class Cluster:
         self.faults = rng.decision_log.faults
         self.role_changed: Callable[[Host, str], None] = lambda host, role: None
         self.overheard: Callable[[str, Message], None] | None = None
-        self.looked_at: Callable[[Host], None] = lambda host: None
         self.turn_checks: list[Callable[[Host], None]] = []
         self.storage_failed: Callable[[Host], None] = lambda host: None
         self.trace: Recorder | None = None
@@ -291,7 +289,6 @@ class Cluster:
         indexes = log.last_index, log.commit_index, log.applied_index, log.durable_index
         state = self.scheduler.now_us, host.id, node.term, node.vote, node.role.name, node.role.leader, indexes
         self._digest.update(marshal.dumps(state, _MARSHAL_VERSION))
-        self.looked_at(host)
 
 
 class _Unchecked:

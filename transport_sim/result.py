@@ -96,6 +96,8 @@ class Result(Counters):
         model: the model of the history, one of `histories.MODELS`; empty if there is no history.
         faults: number of injected faults, by kind.
         situations: how often the run reached each rare situation, see `checks/situations.py`.
+        pairs: how often, at least, a state met a kind of fault, or a second state began during it, on the same member
+            or its counterpart. The keys are pairs of names from `faults/states.py`.
         cost: wall-clock seconds spent in each part of the run. With a user's machine or clients: the machine's "apply",
             "time" (`pass_time` and `due_ms`) and "snapshot", the "comparison" of replicas, "clients", "conditions", and
             the "simulator" itself. Otherwise the parts are the checks, if a `cost.Meter` measures them.
@@ -117,6 +119,7 @@ class Result(Counters):
     lost: str | None = None
     unchecked: str = ""
     replay: str = ""
+    pairs: Counter[tuple[str, str]] = field(default_factory=Counter, repr=False)
 
     def check(self) -> Result:
         """Return this result if the run found no violation. Warn if the machine could not be checked completely.

@@ -22,19 +22,21 @@ from quorate.transport_sim.bursts.rotation import run_bursts
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.checks.session_tables import SessionTables
+from quorate.transport_sim.faults.blows import ClusterBlows
 from quorate.transport_sim.faults.fault_profile import draw_climate, draw_profile, focus_of
 from quorate.transport_sim.faults.idle_period import IdlePeriods
 from quorate.transport_sim.faults.injector import Injector
-from quorate.transport_sim.faults.interruptions import Interruptions
 from quorate.transport_sim.faults.kinds import KINDS, format_kinds
 from quorate.transport_sim.faults.lasting import FINAL, Lasting
 from quorate.transport_sim.faults.lease_attack import LeaseAttack
 from quorate.transport_sim.faults.malformed import deliver_malformed
 from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.faults.pairing import STEADY, Pairing
 from quorate.transport_sim.faults.remedy import Remedy
 from quorate.transport_sim.faults.replacement import Replacement
 from quorate.transport_sim.faults.rolling import RollingRestart
 from quorate.transport_sim.faults.targeted_faults import TargetedFaults
+from quorate.transport_sim.faults.tracker import Tracker
 from quorate.transport_sim.faults.turnover import Turnover
 from quorate.transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
 from quorate.transport_sim.workloads import bank, lock_users, mirroring, pipelining
@@ -199,6 +201,7 @@ class Simulation:
         plan.sliced_work, plan.long_work = draw_slicing(root.fork("slices"), self._kinds)
         self.service = Service(root, plan)
         self._climate: str | None = None
+        self.tracker = self.service.tracker
         self._use(self.service.cluster)
 
     def _build_run(self, root: RandomSource, nodes: int) -> None:
@@ -290,9 +293,7 @@ class Simulation:
             self._idle_periods.begin()
         self._replacement = Replacement(cluster, root.fork("replacement"), self.operator)
         self._injector = Injector(cluster, root.fork("injector"), profile, self._replacement)
-        if profile.worst_moments or profile.themes or (profile.focus and "worst-moment" in self._kinds):
-            targeted = TargetedFaults(cluster, profile, self._injector, self.operator, self._read_at, self._propose_to)
-            cluster.looked_at = targeted.turn_ended
+        self._aim_faults()
         if "membership" in self._kinds and "crash" in profile.struck and not hosts[0].disk.forgets:
             Turnover(
                 cluster,
@@ -313,16 +314,26 @@ class Simulation:
             elif profile.focus and not (is_typed or profile.usurper) and root.fork("final").happens(FINAL):
                 self._lasting.begin_finally(int(seconds * 1_000_000))
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
-        self._interruptions: Interruptions | None = None
-        if is_typed and self._kinds == KINDS:
-            self._interruptions = Interruptions(cluster, self._injector, self.operator, self._read_at, self._propose_to)
         if application.waits_for_schema:
             Remedy(cluster)
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
         if not user_test and self._kinds == KINDS and self.neighbour is None and root.fork("malformed").happens(0.5):
             cluster.overheard = partial(deliver_malformed, cluster.host, set())
-        cluster.role_changed = self._role_changed
+        cluster.role_changed = self.operator.role_changed
         cluster.storage_failed = self._injector.storage_failed
+
+    def _aim_faults(self) -> None:
+        cluster = self.cluster
+        profile = self._profile
+        self.tracker = Tracker(cluster)
+        self.races: TargetedFaults | None = None
+        if "worst-moment" in self._kinds and (profile.worst_moments if self._user_test else profile.pace_us):
+            means = profile, self._injector, self.operator, self._read_at, self._propose_to
+            self.races = TargetedFaults(cluster, self.tracker, *means)
+            if profile.lasting:  # such a run needs its time for constant conditions
+                return
+            pairing = Pairing(cluster, self.tracker, self._kinds, lambda: self._injector.is_active)
+            pairing.arm(ClusterBlows(cluster, self._kinds, *means).actions(), cluster.rng.fork("pairs"), STEADY)
 
     def _embed_members(self, shared: dict[Any, Any]) -> None:
         from quorate.transport_sim.workloads.embedded import EmbeddedMembers  # imports most of the product
@@ -516,6 +527,7 @@ class Simulation:
             faults=self.faults,
             situations=self.cluster.situations.reached,
             cost=dict(stopwatch.seconds if self._user_test else {} if self._meter is None else self._meter.seconds),
+            pairs=self.tracker.pairs,
             digest=digest,
             violation=violation,
             lost=self._lost,
@@ -578,10 +590,6 @@ class Simulation:
         message = f"{broken.message} (at {self.scheduler.now_us / 1e6:.6f} s)"
         return Violation(self.seed, broken.invariant, message, broken.node, broken.place, broken.__cause__)
 
-    def _role_changed(self, host: Host, role: str) -> None:
-        self._injector.role_changed(host, role)
-        self.operator.role_changed(host, role)
-
     def _pause(self, paused: bool) -> None:
         """Pause or resume all proposals and membership changes."""
         for client in self._writers:
@@ -642,7 +650,7 @@ class Simulation:
         self.operator.stop()
         if self.embedded is not None:
             self.embedded.is_stopped = True
-        sources = self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys, self._interruptions
+        sources = self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys
         for source in (*sources, *self._upgrades):
             if source is not None:
                 source.stop()
@@ -652,7 +660,6 @@ class Simulation:
         setting.disk_speed.stall = 0.0
         setting.busy = setting.slow_restores = setting.failing_snapshots = setting.long_snapshots = 0.0
         setting.long_work = 0.0
-        self.cluster.looked_at = lambda host: None  # no more targeted faults
         self._injector.repair(self.checker.configurations(), self.operator.waits)
 
     def _heal(self, recovery: Recovery) -> None:

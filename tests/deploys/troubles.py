@@ -41,9 +41,10 @@ class Troubles:
         service.cluster.overheard = self._overhear
 
     def cause(self, rng):
-        """Set a trap, or schedule a fault."""
+        """Arm the pairing of states and faults, and set a trap or schedule a fault."""
         service = self._service
         own_rng = rng.fork(f" trouble {rng.between(0, 1 << 30)}")
+        service.pairing.arm(self._actions(), own_rng.fork(" pairs"))
         if rng.happens(0.6):
             if "worst-moment" in service.plan.kinds:
                 self._traps[own_rng.pick(MOMENTS)] = own_rng
@@ -54,6 +55,18 @@ class Troubles:
 
     def disarm(self):
         self._traps.clear()
+        self._service.pairing.wait_out()
+
+    def _actions(self):
+        def strike(fault, aim):
+            self._strike(fault, self._service.sites[aim.host.id], aim.rng)
+
+        def counted(act, aim):
+            self.count += 1
+            act(aim)
+
+        blows = {name: partial(counted, act) for name, act in self._service.blows.actions().items()}
+        return {fault: partial(strike, fault) for fault in OF_HOSTS} | blows | {"change": partial(strike, "membership")}
 
     def after_batch(self, site):
         host = site.host

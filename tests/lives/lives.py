@@ -76,6 +76,9 @@ class Lives(Life):
             Step("partition", self._split),
         ]
 
+    def faults(self):
+        return {} if self.is_careful else self.service.blows.actions()
+
     def why_unsettled(self):
         leader = self.service.cluster.leader()
         if leader is None:

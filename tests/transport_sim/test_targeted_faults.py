@@ -9,7 +9,7 @@ from quorate.transport_sim.faults.fault_profile import THEMES
 def with_targeted_faults():
     for seed in range(100):
         simulation = Simulation(seed, 5, ("worst-moment", "membership", "transfer"), climate="hostile")
-        if targeted := getattr(simulation.cluster.looked_at, "__self__", None):
+        if targeted := simulation.races:
             return simulation, targeted
     raise AssertionError("no seed has targeted faults")
 

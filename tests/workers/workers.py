@@ -73,6 +73,18 @@ class Workers(Workload):
             steps += [Step("partition", self._disturb)] * (len(self.service.deployed) - 1)
         return steps
 
+    def faults(self):
+        if self.service.plan.is_gentle:
+            return {}
+        faults = {"crash": Worker.kill, "pause": Worker.freeze, "rolling-restart": Worker.close}
+        return self.service.blows.actions() | {kind: partial(self._hit, fault) for kind, fault in faults.items()}
+
+    def _hit(self, fault, aim):
+        owner = self.service.sites[aim.host.id].holder
+        worker = aim.rng.pick((aim.process or owner, owner or aim.process))
+        if worker is not None and worker.lifecycle.process is not None and worker.is_alive:
+            self._strike(fault, worker)
+
     @property
     def _rng(self):
         return self.service.step_rng

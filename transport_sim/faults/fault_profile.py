@@ -97,7 +97,7 @@ class Climate:
         busy: see `Setting`.
         pace_us: typical time between faults; empty for no faults.
         share: probability that each fault kind in `STRUCK` is enabled.
-        worst_moments: probability of a fault during an election.
+        worst_moments: probability of the races that belong to no theme.
         tearing: probability that a crash tears the pending write.
         rot: probability that a disk is corrupt after a restart.
         past: probability that the disks start with logs from earlier terms (`initial_state.py`).

@@ -1,4 +1,4 @@
-"""Injects faults one after another, at random moments and during elections."""
+"""Injects faults one after another, at random moments."""
 
 from __future__ import annotations
 
@@ -19,14 +19,10 @@ from .replacement import Replacement
 from .rolling import RollingRestart
 from .source import FaultSource
 
-MAX_STALL_US = 1_000_000
 MAX_PAUSE_US = 1_000_000
-LATE_US = 3_000_000  # long enough for several elections
 
 _WEIGHTS = {"partition": 3, "one-way": 3, "crash": 3, "pause": 2, "bit-rot": 2}  # relative frequency; 1 for others
 _STOPS = ("rolling-restart", "disk-error", "disk-full")  # stop machines even if no majority remains
-_MIN_BRIDGE_MEMBERS = 3
-_MIN_RING_MEMBERS = 4
 
 RECONNECT_US = 100_000  # ZeroMQ's reconnect interval
 LATE_REFUSALS = 0.1  # fraction of reports that are delayed, possibly until the process has restarted
@@ -34,7 +30,7 @@ KILLED_LEADERS, KILLED_OTHERS = 0.5, 0.1  # share of crashes that kill only the 
 
 
 class Injector(FaultSource):
-    """Crashes hosts, cuts links and breaks disks, including during and right after elections.
+    """Crashes hosts, cuts links and breaks disks.
 
     Setting `held` suspends new faults.
     """
@@ -43,9 +39,9 @@ class Injector(FaultSource):
         super().__init__(cluster, rng)
         self._ids = [host.id for host in cluster.hosts]
         self._profile = profile
-        self._target: Host | None = None  # see `strike`
         self._replacement = replacement
         self._rolling = RollingRestart(cluster)
+        self._stopping = RollingRestart(cluster, install=lambda host: None)
         self._refusals = Refusals(cluster, rng.fork(" refusals"))
         self._faults = rng.decision_log.faults
         self._forget = cluster.hosts[0].disk.forgets  # whether restarted machines have lost their disks
@@ -63,7 +59,7 @@ class Injector(FaultSource):
             "disk-error": lambda: self.break_disk(self._victim()),
             "disk-full": lambda: self.fill_disk(self._victim(), self._duration()),
         }
-        min_hosts = {"bridge": _MIN_BRIDGE_MEMBERS, "ring": _MIN_RING_MEMBERS}
+        min_hosts = {"bridge": partitions.MIN_BRIDGE_MEMBERS, "ring": partitions.MIN_RING_MEMBERS}
         self._actions: list[Callable[[], object]] = [
             actions[kind]
             for kind in profile.struck
@@ -73,7 +69,7 @@ class Injector(FaultSource):
         ]
         if self._actions:
             if profile.rot and profile.worst_moments:
-                self._actions += [self._lose_disk] * _WEIGHTS["bit-rot"]
+                self._actions += [self.lose_key_disk] * _WEIGHTS["bit-rot"]
             if "crash" in profile.struck:
                 self._actions.append(lambda: self._refusals.refuse_falsely(cluster.leader()))
             if {"crash", "partition"} <= set(profile.struck) and cluster.hosts[0].disk.policy.interval_ms:
@@ -93,6 +89,7 @@ class Injector(FaultSource):
         """
         self.stop()
         self._rolling.stop()
+        self._stopping.stop()
         self._network.heal()
         for hold in list(self._network.holds):
             self._network.release(hold)
@@ -127,43 +124,29 @@ class Injector(FaultSource):
     def cut(self, links: partitions.Links, duration_us: int | None = None) -> None:
         """Cut network links, by default for a random duration."""
         if self.is_active:
-            self._cut(links, duration_us or self._duration())
+            self._network.cut_for(links, duration_us or self._duration())
 
     def switch_off(self, host: Host, duration_us: int | None = None) -> None:
         """Crash a machine, and restart it after `duration_us` or a random time."""
         if self.is_active:
             self._switch_off(host, duration_us or self._duration())
 
-    def strike(self, host: Host) -> None:
-        """Inject one of the run's faults now, on this host if it needs a victim."""
-        if self._actions:
-            self._target = host
-            self._rng.pick(self._actions)()
-            self._target = None
+    def stop_cleanly(self, host: Host, duration_us: int) -> None:
+        """Shut a node down, and start it again with the same release."""
+        if not self._stopping.is_in_flight:
+            self._stopping.begin([host], in_good_order=True, down_us=duration_us, pause_us=0)
 
-    def role_changed(self, host: Host, role: str) -> None:
-        """Possibly inject a fault when a node has become candidate or leader."""
-        may_hit = role in ("candidate", "leader") and self.is_active
-        if may_hit and self._rng.strikes("worst-moment", self._profile.worst_moments):
-            self._scheduler.after(self._rng.between(0, 5_000), self._hit, host)
+    def wipe(self, host: Host) -> None:
+        """Restart a machine with an empty disk, if the cluster can spare it."""
+        if self._replacement.may_begin(host):
+            host.notice("bit-rot")
+            host.crash()
+            self._replacement.begin(host, comes_back=True)
 
-    def _hit(self, host: Host) -> None:
-        if self.is_stopped or host.actor is None:
-            return
-        others = [other for other in self._ids if other != host.id]
-        blow = self._rng.between(0, 5 if self._profile.rot else 4)
-        if blow == 0:
-            host.disk.stall(self._rng.between(50_000, MAX_STALL_US))
-        elif blow == 1:
-            self._switch_off(host, self._duration())
-        elif blow == 2:
-            self._network.late[host.id] = LATE_US
-            self._scheduler.after(300_000, self._network.in_time, host.id)
-        elif blow == 5:
-            self._lose_disk()
-        else:
-            links = {(host.id, other) if blow == 3 else (other, host.id) for other in others}
-            self._cut(links, self._duration())
+    def draw_jump_us(self, rng: RandomSource) -> int:
+        """Draw a clock's jump. Backward jumps are small, because the node stalls until its clock catches up."""
+        timeout_us = self._timeout_us
+        return rng.pick((-timeout_us // 4, timeout_us // 2, 2 * timeout_us, 10_000_000, 3_600_000_000))
 
     # Faults at random moments
 
@@ -179,8 +162,6 @@ class Injector(FaultSource):
 
     def _victim(self) -> Host:
         """Return a random host, with a bias towards the leader."""
-        if self._target is not None:
-            return self._target
         leader = self._cluster.leader()
         if leader is not None and self._rng.happens(0.4):
             return leader
@@ -210,15 +191,7 @@ class Injector(FaultSource):
     def _maybe_cut(self, kind: str, links: partitions.Links) -> None:
         duration_us = self._duration()
         if self._rng.strikes(kind):
-            self._cut(links, duration_us)
-
-    def _cut(self, links: partitions.Links, duration_us: int) -> None:
-        self._network.cut = links
-        self._scheduler.after(duration_us, self._heal, links)
-
-    def _heal(self, cut: partitions.Links) -> None:
-        if self._network.cut is cut:
-            self._network.heal()
+            self._network.cut_for(links, duration_us)
 
     # Machines
 
@@ -300,16 +273,14 @@ class Injector(FaultSource):
             victim.pause(duration_us)
 
     def _jump(self) -> None:
-        """Make a clock jump. Backward jumps are small, because the node stalls until its clock catches up."""
         victim = self._victim()
-        timeout_us = self._timeout_us
-        by_us = self._rng.pick((-timeout_us // 4, timeout_us // 2, 2 * timeout_us, 10_000_000, 3_600_000_000))
+        by_us = self.draw_jump_us(self._rng)
         if self._rng.strikes("clock-jump"):
             victim.jump_clock(by_us)
 
     # Disks
 
-    def _lose_disk(self) -> None:
+    def lose_key_disk(self) -> None:
         """Wipe a pivotal member's disk. If its vote still counted, a new leader could lack committed entries (M6)."""
         self._hit_key_member(self._replacement.may_begin, self._come_back)
 
@@ -339,21 +310,20 @@ class Injector(FaultSource):
         beside = majority(len(voters)) - 2
         knowing = [leader.id, *(host.id for host in others[:beside])]
         ignorant = [host.id for host in others[beside:]]
-        self._cut(partitions.between([*knowing, victim.id], ignorant), learning_us)
+        self._network.cut_for(partitions.between([*knowing, victim.id], ignorant), learning_us)
         meeting = partitions.between(knowing, [*ignorant, victim.id])
         self._scheduler.after(learning_us, hit, victim, meeting, duration_us)
 
     def _power_cycle(self, host: Host, meeting: partitions.Links, duration_us: int) -> None:
         if not self.is_stopped and self._rng.strikes("crash"):
-            self._cut(meeting, duration_us)
+            self._network.cut_for(meeting, duration_us)
             self._switch_off(host, self._timeout_us // 10)
 
     def _come_back(self, host: Host, meeting: partitions.Links, duration_us: int) -> None:
         if self.is_stopped or not self._replacement.may_begin(host) or not self._rng.strikes("bit-rot"):
             return
-        host.crash()
-        self._cut(meeting, duration_us)
-        self._replacement.begin(host, comes_back=True)
+        self._network.cut_for(meeting, duration_us)
+        self.wipe(host)
 
     def break_disk(self, victim: Host) -> None:
         """Make the next sync fail."""

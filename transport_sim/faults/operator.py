@@ -82,6 +82,12 @@ class Operator(Repeated):
         leaving = [(host, LEARNER) for host in hosts if host.id in voters and not host.is_witness]
         self._change(leader, coming + leaving[: min(2, len(leaving) - 1)])
 
+    def reseat(self, host: Host) -> None:
+        """Make a voter a learner, and any other host a voter."""
+        leader = self._leader()
+        if leader is not None and self._change in self._actions:
+            self._change(leader, [(host, LEARNER if host.id in leader.node.configuration.voters else VOTER)])
+
     def _change(self, leader: Host, parts: Sequence[tuple[Host, str]] = ()) -> None:
         if self.is_busy or not self._rng.acts("change"):
             return

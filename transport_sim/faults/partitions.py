@@ -13,10 +13,28 @@ from quorate.transport_sim.world.rng import RandomSource
 Links = set[tuple[str, str]]
 """Cut links, each in one direction."""
 
+MIN_BRIDGE_MEMBERS = 3
+MIN_RING_MEMBERS = 4
+
 
 def between(*groups: Sequence[str]) -> Links:
     """Return all links between different groups."""
     return {(a, b) for one in groups for other in groups if one is not other for a in one for b in other}
+
+
+def around(victim: str, ids: Sequence[str]) -> Links:
+    """Return all links of one member."""
+    return between([victim], [id for id in ids if id != victim])
+
+
+def kind_of(links: Links, ids: Sequence[str]) -> str:
+    """Return the kind of fault that cut links amount to among these members."""
+    among = [(a, b) for a, b in links if a in ids and b in ids]
+    if any((b, a) not in links for a, b in among):
+        return "one-way"
+    if all((a, third) in links or (third, b) in links for a, b in among for third in ids):
+        return "partition"
+    return "ring" if {a for a, _ in among} == set(ids) else "bridge"
 
 
 def split(rng: RandomSource, ids: Sequence[str], victim: str, leader: str | None) -> Links:

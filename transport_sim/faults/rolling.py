@@ -53,7 +53,10 @@ class RollingRestart:
         if self._stopped or not self._left:
             self.is_in_flight = False
             return
-        self._hand_over(self._left.pop(0))
+        host = self._left.pop(0)
+        if self._is_graceful:
+            host.notice("shut down")
+        self._hand_over(host)
 
     def _hand_over(self, host: Host, waited_us: int = 0) -> None:
         may_wait = self._is_graceful and not self._stopped and waited_us < HAND_OVER_TIMEOUTS * self._timeout_us

@@ -1,10 +1,8 @@
-"""Injects faults in time windows too short for random faults to hit often: one message delay or one write.
+"""Provokes races that take several steps, or particular messages, and that `pairing.py` would seldom put together.
 
-A *moment* is a state that a node has just entered, such as campaigning, holding an unsynced vote, leading a joint
-configuration, or installing a snapshot. A *race* pairs a moment with a fault: selected messages are delayed or
-replayed, the disk stalls, the node restarts, or the leader is deposed. Each run uses a random subset of the races in
-its themes, because races, like faults, can mask each other. All of this is within Raft's fault model: no message is
-forged or altered.
+A *race* begins with one of the states in `states.py`: selected messages are delayed or replayed, the disk stalls, the
+node restarts, or the leader is deposed. Each run uses a random subset of the races in its themes, because races, like
+faults, can mask each other. All of this is within Raft's fault model: no message is forged or altered.
 """
 
 from __future__ import annotations
@@ -14,8 +12,8 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import permutations
 
-from quorate.raft.candidate import Candidate
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE
+from quorate.raft.events.observer import DownloadBegun
 from quorate.raft.messages import (
     Append,
     AppendAccepted,
@@ -38,13 +36,18 @@ from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.network import Hold
 
 from . import partitions
+from .blows import ask_for_snapshot, delay_work
 from .fault_profile import FaultProfile
 from .injector import Injector
 from .operator import Operator
 from .source import FaultSource
+from .states import STATES, Work
+from .tracker import Moment, Tracker
 
 CHOSEN = 0.8  # share of a theme's races that a run uses
 LEASE_READS = 30  # reads sent around the time that a lease expires
+MAX_TAIL_ENTRIES = 10  # with more, a leader still has the entries that a follower has missed for a while
+LATE_US = 3_000_000  # long enough for several elections
 READS = 8  # reads sent during any other race
 
 Steps = Iterator[float]
@@ -53,26 +56,49 @@ Steps = Iterator[float]
 
 @dataclass
 class Race:
-    """A targeted fault, and the protocol state (*moment*) that triggers it.
+    """A targeted fault, and the state that triggers it.
 
     Attributes:
-        moment: the triggering state; see `TargetedFaults._moments_of`.
-        strike: injects the fault on the host that reached the moment.
+        state: one of `STATES`.
+        strike: injects the fault on the host that is in that state.
         rest: maximum cooldown in election timeouts, which lets the cluster make progress in between.
-        likely: the probability that the moment triggers the fault.
+        likely: the probability that the state triggers the fault.
+        only: a further condition on the host.
     """
 
-    moment: str
+    state: str
     strike: Callable[[Host], Steps | None]
     rest: float = 0
     likely: float = 0.6
+    only: Callable[[Host], bool] = lambda host: True
     due_us: int = 0
+
+
+def _leads(host: Host) -> bool:
+    return host.node.leading is not None
+
+
+def _follows(host: Host) -> bool:
+    return host.node.leading is None
+
+
+def _is_joint(host: Host) -> bool:
+    return host.node.configuration.joint
+
+
+def _is_asleep(host: Host) -> bool:
+    node = host.node
+    return node.leading is not None and (node.leading.deadline or 0) - node.now > node.config.election_timeout_ms
+
+
+def _writes_batch(host: Host) -> bool:
+    return host.node.log.last_index > host.node.log.durable_index + 2
 
 
 class TargetedFaults(FaultSource):
     """Injects faults when a node reaches a vulnerable protocol state, such as an unsynced vote.
 
-    Nodes are inspected after each batch, while `injector` is active.
+    It acts only while `injector` is active.
 
     Args:
         read: sends a read with the given consistency to a host.
@@ -82,6 +108,7 @@ class TargetedFaults(FaultSource):
     def __init__(
         self,
         cluster: Cluster,
+        tracker: Tracker,
         profile: FaultProfile,
         injector: Injector,
         operator: Operator,
@@ -94,30 +121,37 @@ class TargetedFaults(FaultSource):
         self._read = read
         self._propose = propose
         self._read_in = 0  # the last term in which lease reads were sent
-        self._moments: dict[str, dict[str, object]] = {host.id: {} for host in cluster.hosts}
+        self._tracker = tracker
         self._starved: dict[str, Hold] = {}  # the appends last withheld from each follower
         races = [
-            Race("joint", self._partition_voter_sets, likely=profile.worst_moments),
-            Race("download", self._stall_install, likely=profile.worst_moments),
-            Race("overtaken", injector.switch_off, likely=profile.worst_moments),
-            Race("quiescent", injector.switch_off, likely=profile.worst_moments),
-            Race("lease ends", self._read_until_lease_expires, likely=profile.worst_moments),
+            Race("joint", self._partition_voter_sets, likely=profile.worst_moments, only=_leads),
+            Race("download", self._stall_install, likely=profile.worst_moments, only=self._has_just_begun_download),
+            Race("overtaken write", injector.switch_off, likely=profile.worst_moments),
+            Race("quiescence", injector.switch_off, only=_is_asleep, likely=profile.worst_moments),
+            Race(
+                "lease end", self._read_until_lease_expires, only=self._has_unread_lease, likely=profile.worst_moments
+            ),
+            Race("campaign", self._answer_late, likely=profile.worst_moments / 3),
         ]
+        if profile.rot:
+            races.append(Race("new leader", lambda host: injector.lose_key_disk(), likely=profile.worst_moments / 4))
         if profile.themes:
-            races += [Race(moment, self._snapshot, rest=8, likely=0.2) for moment in ("configuration", "campaign")]
-            races.append(Race("elected", self._write, rest=6, likely=1))
+            races += [Race(state, ask_for_snapshot, rest=8, likely=0.2) for state in ("configuration", "campaign")]
+            races.append(Race("new leader", self._write, rest=6, likely=1))
             self._network.remember()
         if profile.focus:
-            races.append(Race("quiescent", lambda host: injector.switch_off(host, self._lasts_us(7, 9)), likely=1))
+            races.append(Race("quiescence", self._silence_sleeper, likely=1, only=_is_asleep))
+            races.append(Race("slices", self._overtake, rest=24, likely=0.2, only=self._can_be_overtaken))
         if "failover" in profile.focus:
-            races.append(Race("applied", lambda host: injector.switch_off(host, self._lasts_us(1, 2)), rest=8))
+            races.append(Race("idle leader", lambda host: injector.switch_off(host, self._lasts_us(1, 2)), rest=8))
         choice = cluster.rng.fork("races")
         for theme in profile.themes:
             races += [race for race in self._themes()[theme] if choice.happens(CHOSEN)]
-        self._races: dict[str, list[Race]] = {}
+        self._races: dict[str, list[Race]] = {name: [] for name in STATES}
         for race in races:
             race.due_us = self._lasts_us(0, race.rest) if race.rest else 0  # or all would strike at the first chance
-            self._races.setdefault(race.moment, []).append(race)
+            self._races[race.state].append(race)
+        tracker.listeners.append(self._on_begin)
 
     def _themes(self) -> dict[str, list[Race]]:
         def replay(*types: type[Message]) -> Callable[[Host], None]:
@@ -133,12 +167,12 @@ class TargetedFaults(FaultSource):
         change = partial(self._operator.prompt, "membership")
         return {
             "elections": [
-                Race("uncommitted", transfer, rest=4),
-                Race("uncommitted", self._strand, rest=12),
+                Race("replication", transfer, rest=4),
+                Race("replication", self._strand, rest=12),
                 Race("campaign", hold_from(VoteRequest, HigherTerm), rest=4),
-                Race("uncommitted", self._split_vote, rest=12),
-                Race("votes", replay(VoteReply), likely=1),
-                Race("rivals", self._tempt_voter, rest=1),
+                Race("replication", self._split_vote, rest=12),
+                Race("vote", self._repeat_vote, likely=1),
+                Race("rivalry", self._tempt_voter, rest=1),
                 Race("campaign", hold_to(VoteReply), rest=8),
                 Race("campaign", replay(VoteReply, PreVoteReply)),
                 Race("unsynced vote", replay(VoteRequest)),
@@ -147,138 +181,88 @@ class TargetedFaults(FaultSource):
                 Race("transfer", self._delay_timeout_now, rest=4),
             ],
             "replication": [
-                Race("uncommitted", transfer, rest=4),
-                Race("uncommitted", self._strand, rest=10),
-                Race("uncommitted", self._delay_acknowledgements, rest=5),
-                Race("elected", replay(AppendAccepted, AppendRejected, HeartbeatEcho, SnapshotReceived)),
-                Race("elected", hold_from(Append), rest=6),
+                Race("replication", transfer, rest=4),
+                Race("replication", self._strand, rest=10),
+                Race("replication", self._delay_acknowledgements, rest=5),
+                Race("new leader", replay(AppendAccepted, AppendRejected, HeartbeatEcho, SnapshotReceived)),
+                Race("new leader", hold_from(Append), rest=6),
                 Race("no leader", replay(Append, SnapshotChunk)),
-                Race("unsynced entries", replay(Append), rest=1),
-                Race("unsynced entries", self._restart, rest=8),
-                Race("started", replay(Append, Heartbeat, SnapshotChunk)),
+                Race("write", replay(Append), rest=1, only=_follows),
+                Race("write", self._restart, rest=8, only=_follows),
+                Race("start", replay(Append, Heartbeat, SnapshotChunk)),
             ],
             "snapshots": [
-                Race("uncommitted", self._starve, rest=4),
-                Race("uncommitted", self._strand, rest=10),
-                Race("download", self._stall_install, rest=10),
-                Race("download", hold_to(SnapshotChunk), rest=4),
-                Race("download", self._feed, likely=0.3),
-                Race("chunk", replay(SnapshotChunk), likely=0.2),
-                Race("chunk", self._restart, rest=10, likely=0.1),
-                Race("chunk", self._outdate_download, rest=12, likely=0.2),
+                Race("replication", self._starve, rest=4),
+                Race("replication", self._strand, rest=10),
+                Race("download", self._stall_install, rest=10, only=self._has_just_begun_download),
+                Race("download", hold_to(SnapshotChunk), rest=4, only=self._has_just_begun_download),
+                Race("download", self._feed, likely=0.3, only=self._has_just_begun_download),
+                Race("download", replay(SnapshotChunk), likely=0.2),
+                Race("download", self._restart, rest=10, likely=0.1),
+                Race("download", self._outdate_download, rest=12, likely=0.2),
+                Race("restore", self._stall_restore, rest=30),
+                Race("download", lambda host: self._injector.fill_disk(host, self._lasts_us(0.5, 1)), rest=20),
                 Race("install", self._feed, likely=1),
                 Race("install", self._interrupt_install),
-                Race("started", replay(SnapshotChunk)),
-                Race("unsynced entries", replay(SnapshotChunk), rest=2),
+                Race("start", replay(SnapshotChunk)),
+                Race("write", replay(SnapshotChunk), rest=2, only=_follows),
             ],
             "reads": [
-                Race("uncommitted", self._strand, rest=12),
-                Race("uncommitted", self._read_everywhere, rest=3),
-                Race("uncommitted", transfer, rest=6),
-                Race("elected", self._read_everywhere),
+                Race("replication", self._strand, rest=12),
+                Race("replication", self._read_everywhere, rest=3),
+                Race("replication", transfer, rest=6),
+                Race("new leader", self._read_everywhere),
                 Race("read", replay(ReadReply, ReadRequest, HeartbeatEcho), rest=1),
                 Race("read", self._delay_confirmation, rest=3),
                 Race("transfer", self._delay_timeout_now, rest=2),
             ],
             "membership": [
-                Race("uncommitted", change, rest=8),
-                Race("uncommitted", self._operator.swap_voters, rest=2),
-                Race("settled", self._operator.swap_voters, rest=2),
-                Race("elected", change, likely=0.3),
-                Race("change", change, rest=2),
-                Race("change", self._strand, rest=12, likely=0.1),
-                Race("change", hold_to(AppendAccepted), rest=4),
-                Race("joint", self._elect_while_joint, rest=8, likely=0.3),
-                Race("joint", self._strand, rest=8, likely=0.8),
-                Race("joint", self._favour_one_voter_set),
-                Race("joint", hold_from(TimeoutNow)),
+                Race("replication", change, rest=8),
+                Race("replication", self._operator.swap_voters, rest=2),
+                Race("idle leader", self._operator.swap_voters, rest=4),
+                Race("new leader", change, likely=0.3),
+                Race("configuration", change, rest=2, only=_leads),
+                Race("configuration", self._strand, rest=12, likely=0.1, only=_leads),
+                Race("configuration", hold_to(AppendAccepted), rest=4, only=_leads),
+                Race("joint", self._elect_while_joint, rest=8, likely=0.3, only=_leads),
+                Race("joint", self._strand, rest=8, likely=0.8, only=_leads),
+                Race("joint", self._favour_one_voter_set, only=_leads),
+                Race("joint", hold_from(TimeoutNow), only=_leads),
+                Race("roll call", self._spoil_roll_call, rest=12, likely=0.3),
                 Race("roll call", hold_to(HeartbeatEcho), rest=8, likely=0.3),
-                Race("joint campaign", self._favour_one_voter_set, likely=1),
+                Race("campaign", self._favour_one_voter_set, likely=1, only=_is_joint),
                 Race("configuration", self._restart, rest=6, likely=0.2),
             ],
             "leases": [
                 Race("lease", self._pause_leader, rest=12),
                 Race("lease", hold_to(HeartbeatEcho), rest=6),
                 Race("lease", transfer, rest=6),
-                Race("lease ends", self._read_until_lease_expires),
-                Race("promise", self._restart, rest=6),
+                Race("lease end", self._read_until_lease_expires, only=self._has_unread_lease),
+                Race("lease", self._restart_follower, rest=6),
                 Race("transfer", self._delay_timeout_now, rest=2),
                 Race("transfer", self._read_everywhere),
             ],
             "disks": [
-                Race("unsynced batch", self._restart, rest=3),
-                Race("unsynced acknowledgement", self._restart, rest=6),
-                Race("unsynced entries", self._injector.break_disk, rest=16),
-                Race("unsynced entries", self._queue_vote, rest=5),
-                Race("voted", self._restart, rest=4),
-                Race("uncommitted", self._fill_disks, rest=20),
+                Race("write", self._restart, rest=3, only=_writes_batch),
+                Race("cached write", self._restart, rest=6, only=_follows),
+                Race("write", self._injector.break_disk, rest=16, only=_follows),
+                Race("write", self._queue_vote, rest=5, only=_follows),
+                Race("vote", self._restart, rest=4),
+                Race("replication", self._fill_disks, rest=20),
             ],
         }
 
-    # Moments
-
-    def turn_ended(self, host: Host) -> None:
-        before = self._moments[host.id]
-        moments = self._moments[host.id] = self._moments_of(host)
-        if moments == before or not self._injector.is_active:
-            return
+    def _on_begin(self, moment: Moment) -> None:
         now_us = self._scheduler.now_us
-        for moment, occasion in moments.items():
-            if not occasion or moment not in self._races or occasion == before.get(moment):
-                continue
-            for race in self._races[moment]:
-                if now_us >= race.due_us and self._rng.strikes("worst-moment", race.likely):
-                    race.due_us = now_us + self._lasts_us(race.rest / 3, race.rest)
-                    self._scheduler.after(0, self._strike, race, host)
+        for race in self._races[moment.state.name]:
+            is_due = now_us > race.due_us and self._injector.is_active and race.only(moment.host)
+            if is_due and self._rng.strikes("worst-moment", race.likely):
+                race.due_us = now_us + self._lasts_us(race.rest / 3, race.rest)
+                self._scheduler.after(0, self._strike, race, moment.host)
 
-    def _moments_of(self, host: Host) -> dict[str, object]:
-        """Map each fault trigger to a value: falsy if it does not apply to the node, and new for each occurrence."""
-        node = host.node
-        log = node.log
-        leading = node.leading
-        moments: dict[str, object] = {
-            "started": host.starts,
-            "overtaken": host.disk.is_overtaken,
-            "configuration": log.configurations.newest_index,
-            "read": "read" in self._races and node.reads.pending > 0,
-            "unsynced batch": log.last_index > log.durable_index + 2,
-        }
-        if leading is None:
-            if node.role.leader is None:
-                moments["no leader"] = node.term
-                moments["campaign"] = node.role.name == "candidate" and node.term
-                moments["joint campaign"] = moments["campaign"] and node.configuration.joint
-            has_voted = node.vote not in (None, node.id)
-            moments["unsynced vote"] = has_voted and not node.outbox.hard_state_is_durable
-            moments["unsynced entries"] = log.last_index > log.durable_index
-            moments["download"] = node.snapshots.download is not None
-            moments["unsynced acknowledgement"] = host.disk.has_unsynced and log.durable_index
-            moments["chunk"] = node.snapshots.download
-            if isinstance(node.role, Candidate):
-                moments["votes"] = len(node.role.votes)
-            moments["voted"] = has_voted and not moments["unsynced vote"] and node.term
-            if "rivals" in self._races and node.role.leader is None and node.vote:
-                asked = self._network.past(host.id, VoteRequest)
-                moments["rivals"] = any(at.message.term == node.term and at.link[0] != node.vote for at in asked)
-            if "promise" in self._races and node.eligibility.promised_until_ms > node.now:
-                moments["promise"] = node.eligibility.promised_until_ms
-            moments["install"] = node.snapshots.installing is not None
-            return moments
-        timeout_ms = node.config.election_timeout_ms
-        moments["elected"] = node.term
-        moments["uncommitted"] = leading.first_index <= log.commit_index < log.last_index
-        moments["change"] = log.configurations.newest_index > log.commit_index and log.configurations.newest_index
-        moments["settled"] = "settled" in self._races and leading.has_committed and not moments["change"]
-        moments["lease"] = "lease" in self._races and leading.lease_holds(node.now) and leading.round
-        moments["applied"] = "applied" in self._races and log.applied_index == log.last_index and leading.round
-        moments["roll call"] = leading.reconfiguration.roll_call
-        moments["joint"] = node.configuration.joint
-        moments["transfer"] = node.transfer is not None
-        moments["quiescent"] = leading.deadline is not None and leading.deadline - node.now > timeout_ms
-        if node.config.lease_promise_ms and node.term > self._read_in:
-            soon_ms = node.now + timeout_ms // 8
-            moments["lease ends"] = not leading.lease_holds(soon_ms) and leading.lease_holds(node.now)
-        return moments
+    def _has_just_begun_download(self, host: Host) -> bool:
+        moment = self._tracker.current(host, "download")
+        return moment is not None and isinstance(moment.signal, DownloadBegun)
 
     def _strike(self, race: Race, host: Host) -> None:
         if host.actor is not None and self._injector.is_active:
@@ -319,6 +303,17 @@ class TargetedFaults(FaultSource):
             if past:
                 self._network.replay(past[-1])
                 self._network.replay(self._rng.pick(past))
+
+    def _repeat_vote(self, voter: Host) -> None:
+        """Deliver a vote twice, while the candidate is still counting."""
+        vote = self._tracker.current(voter, "vote")
+        if vote is not None and vote.counterpart is not None:
+            self._network.carry((voter.id, vote.counterpart), vote.signal)
+
+    def _answer_late(self, candidate: Host) -> None:
+        """Let the answers to a campaign arrive during later ones."""
+        self._network.late[candidate.id] = LATE_US
+        self._scheduler.after(LATE_US // 10, self._network.in_time, candidate.id)
 
     def _delay_acknowledgements(self, leader: Host) -> None:
         """Delay the followers' responses, so that the leader retransmits entries they already have."""
@@ -370,8 +365,19 @@ class TargetedFaults(FaultSource):
         self._write(self._cluster.leader() or host)
         return self._read_for_a_while([host])
 
+    def _has_unread_lease(self, host: Host) -> bool:
+        return host.node.term > self._read_in
+
     def _read_until_lease_expires(self, host: Host) -> Steps:
         """Send lease reads until the lease has expired, at most once per term."""
+        config = host.node.config
+        until_ms = host.now_ms + config.heartbeat_interval_ms
+        while (leader := host.node.leading) and leader.lease_holds(host.now_ms + config.election_timeout_ms // 8):
+            if host.now_ms > until_ms:
+                return  # it was renewed
+            yield 1 / 16
+        if not self._has_unread_lease(host):
+            return
         self._read_in = host.node.term
         for _ in range(LEASE_READS):
             self._read(host, LEASE)
@@ -420,7 +426,32 @@ class TargetedFaults(FaultSource):
         yield duration_us / self._timeout_us - 0.01
         yield from self._read_for_a_while([leader])
 
+    def _silence_sleeper(self, leader: Host) -> None:
+        """Stop a quiescent leader for longer than its followers wait. A suspended one wakes up to a read."""
+        if self._rng.happens(0.6):
+            self._injector.switch_off(leader, self._lasts_us(7, 9))
+        else:
+            leader.pause(self._lasts_us(7, 9))
+            self._read(leader, LINEARIZABLE)
+
     # Members
+
+    def _spoil_roll_call(self, leader: Host) -> None:
+        """Let the answers to a roll call grow old, or leave too few voters with space for the change."""
+        if self._rng.happens(0.5):
+            leader.pause(self._lasts_us(1, 1.2))
+        else:
+            self._fill_disks(leader)
+
+    def _stall_restore(self, host: Host) -> Steps:
+        """Offer the leadership, and then a new seat as a voter, to a member whose restore stands still."""
+        delay_work(self._cluster, host, Work.MACHINE, self._lasts_us(13, 14))
+        yield 0.5
+        if (leader := self._cluster.leader()) is not None and host.id in leader.node.configuration.voters:
+            leader.transfer(host.id, lambda error, result: None)
+            self._operator.reseat(host)
+            yield 1
+        self._operator.reseat(host)
 
     def _favour_one_voter_set(self, host: Host) -> Steps:
         """In a joint configuration, pick one voter set and delay the responses of all other members, during reads."""
@@ -453,6 +484,11 @@ class TargetedFaults(FaultSource):
         """Crash a machine, and restart it while messages to its previous process are still in flight."""
         self._injector.switch_off(host, self._lasts_us(0.01, 0.2))
 
+    def _restart_follower(self, leader: Host) -> Steps:
+        """Restart a member just after it has promised to elect nobody else."""
+        yield 0.05
+        self._restart(self._cluster.host(self._rng.pick(self._all_but(leader) or [leader.id])))
+
     def _stall_install(self, host: Host) -> Steps:
         """Stall the disk long enough for the leader to change, and possibly crash the current leader."""
         host.disk.stall(self._lasts_us(0.5, 4))
@@ -461,15 +497,25 @@ class TargetedFaults(FaultSource):
             yield self._rng.unit()
             self._injector.switch_off(leader)
 
-    def _snapshot(self, host: Host) -> None:
-        """Ask for a snapshot now, as a board's storage does when it is short of space."""
-        host.node.snapshots.goal = max(host.node.snapshots.goal, host.node.log.applied_index)
-
     def _outdate_download(self, host: Host) -> None:
         """Delay a download while the leader takes newer snapshots."""
         leader = self._cluster.leader() or host
         self._hold([(leader.id, host.id)], (SnapshotChunk,), 2, 3)
         self._scheduler.after(self._lasts_us(2, 3), self._propose(leader))
+
+    def _can_be_overtaken(self, host: Host) -> bool:
+        has_leader = host.node.role.leader not in (None, host.id) and not self._network.cut
+        return has_leader and host.node.config.snapshot_tail_entries <= MAX_TAIL_ENTRIES
+
+    def _overtake(self, host: Host) -> Steps:
+        """Withhold entries from a follower between two slices while the others compact them."""
+        delay_work(self._cluster, host, Work.MACHINE, self._lasts_us(8, 8))
+        self._hold([(other, host.id) for other in self._all_but(host)], (Append,), 8, 8)
+        for _ in range(4):
+            if (leader := self._cluster.leader()) is not None:
+                self._write(leader)
+                ask_for_snapshot(leader)
+            yield 1
 
     def _queue_vote(self, host: Host) -> Steps:
         """Stall a disk during writes and then an election, so that entries and a vote wait for the same sync."""

@@ -13,8 +13,11 @@ from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.raft.changes import Change
 from quorate.raft.errors import InvalidConfig, StateDiffers
 from quorate.transport_sim.checks.machine_conditions import check_final_states
+from quorate.transport_sim.faults.blows import Blows, prolong
 from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.faults.operator import Operator
+from quorate.transport_sim.faults.pairing import Pairing
+from quorate.transport_sim.faults.tracker import Tracker
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -29,8 +32,9 @@ from .workload import Workload
 
 SETTLE_SHARE = 0.2  # of the steps, before which the service recovers
 MAX_RACE_S = 0.005  # between putting work in flight and the step that disturbs it
-AIMED_SHARE = 0.3  # of the steps in a run with sliced work
-AIMED_REST_MS = 50
+TIMED_SHARE = 0.3  # of the steps, which wait for a state to begin
+ARMED_SHARE = 0.7  # of the steps, whose consequences meet further faults
+MAX_PROLONGED_US = 50_000  # harmless even in a gentle run
 POLL_S = 0.05
 STORY_LINES = 60
 
@@ -80,6 +84,9 @@ class Service(Environment, ExitStack):
         self.sites = {host.id: Site(self, host, self._begin, self._excuses) for host in cluster.hosts}
         self.ledgers: list[Ledger] = []
         self.is_ending = False
+        self.tracker = Tracker(cluster)
+        self.pairing = Pairing(cluster, self.tracker, plan.kinds)
+        self.blows = Blows(cluster, plan.kinds)
         self.workloads: list[Workload] = []
         cluster.turn_checks.append(self._after_batch)
         cluster.world.may_refuse = lambda host, error: True  # until its worker fails, see `Workload.excuses`
@@ -122,23 +129,23 @@ class Service(Environment, ExitStack):
         if rng.happens(settle_share) or self.plan.is_gentle:
             self.settle()
         self.pause()
-        self._await_rest(rng.fork(" slices"))
+        self.pairing.disarm()
+        aims = rng.fork(" aims")
+        if step is not None and "worst-moment" in self.plan.kinds and aims.strikes("worst-moment", TIMED_SHARE):
+            self._await_state(step.kind, aims)
         for workload in self.workloads:
             workload.before_step()
         self.run(MAX_RACE_S * rng.unit())
         if step is not None and step.kind in self.plan.kinds and rng.strikes(step.take.__name__.strip("_")):
+            if aims.happens(ARMED_SHARE):
+                self.pairing.arm({name: act for each in self.workloads for name, act in each.faults().items()}, aims)
             step.take()
 
-    def _await_rest(self, rng: RandomSource) -> None:
-        """Let some steps begin while a member is between two slices, which is too brief for chance."""
-        hosts = [host for host in self.cluster.hosts if host.replay is not None]
-        if not (hosts and self.plan.sliced_work and rng.strikes("worst-moment", AIMED_SHARE)):
-            return
-        until_us = self.scheduler.now_us + 2 * self.cluster.timeout_us
-        self.scheduler.run_until(until_us, lambda: any(host.slicer.is_resting for host in hosts))
-        for host in hosts:
-            if host.slicer.is_resting:
-                host.slicer.prolong(rng.between(1, AIMED_REST_MS))
+    def _await_state(self, kind: str, rng: RandomSource) -> None:
+        """Let a step begin during a state that is too brief for chance, and which lasts a little longer for that."""
+        moment = self.pairing.await_state(kind, self.cluster.timeout_us)
+        if moment is not None:
+            prolong(self.cluster, moment, rng.between(int(MAX_RACE_S * 1e6), MAX_PROLONGED_US), self.plan.kinds)
 
     def _finish(self) -> None:
         self.step_rng = self.cluster.rng.fork("end")
@@ -202,6 +209,7 @@ class Service(Environment, ExitStack):
 
     def settle(self) -> None:
         """Heal the faults, and run until every workload has recovered. Clusters that may split promise no recovery."""
+        self.pairing.wait_out()
         if not self.plan.may_split:
             self.heal()
             self.expect("H11", lambda: [reason for each in self.workloads if (reason := each.why_unsettled())])

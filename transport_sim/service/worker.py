@@ -242,7 +242,8 @@ class Worker:
         self.joined_ms = self.joined_ms or self.site.host.now_ms
 
     def reach(self, step: str) -> None:
-        """Spring the trap that is set for this step, if any."""
+        """Signal a step, and spring the trap that is set for it, if any."""
+        self.site.host.notice(step, process=self if self.is_alive else None)
         if self.is_alive and (fault := self.site.traps.pop(step, None)):
             self.log(f"meets a fault at: {step}")
             fault(self)
@@ -271,6 +272,7 @@ class Worker:
 
     def kill(self) -> None:
         self.log("is killed")
+        self.site.host.notice("crash")
         self._exit()
 
     def freeze(self) -> None:
@@ -288,6 +290,7 @@ class Worker:
             await self.lifecycle.end()
 
         self.log("closes")
+        self.site.host.notice("rolling-restart")
         self.is_closing = True
         self.loop.spawn(close)
 
@@ -357,6 +360,7 @@ class Worker:
     def _freeze(self) -> None:
         seconds = self.rng.pick((0.3, 1.2, 4)) * self.service.timeout_s
         self.log(f"is frozen for {seconds:.2f} s")
+        self.site.host.notice("pause")
         self.is_frozen = True
         self.thaws_s = self.service.now_s() + seconds
         self.service.scheduler.after(int(seconds * 1e6), self._thaw)

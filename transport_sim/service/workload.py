@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from quorate.raft.changes import Change
+from quorate.transport_sim.faults.blows import Action
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -65,6 +66,10 @@ class Workload:
 
     def before_step(self) -> None:
         """Put work in flight."""
+
+    def faults(self) -> Mapping[str, Action]:
+        """Return what may strike at any moment from a step until the service next settles; see `Pairing.arm`."""
+        return {}
 
     def excuses(self, worker: Worker, error: BaseException) -> bool:
         """Whether a worker's member is right to fail with this error. Unless a workload says so, it is a violation."""

@@ -13,7 +13,7 @@ LEFT_OUT = "it was left out to find a smaller run"
 """Part of the error that a client gets for a request that shrinking leaves out."""
 
 _HAVE_OWN_EVENTS = (
-    *("call", "read", "wait", "command", "lull", "change", "transfer"),
+    *("call", "read", "wait", "command", "lull", "change", "transfer", "provocation"),
     *("drop", "duplicate", "crash", "pause", "clock-jump", "power-loss"),
     *("partition", "one-way", "bridge", "ring"),
 )

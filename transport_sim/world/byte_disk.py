@@ -151,6 +151,13 @@ class ByteDisk(SimDisk):
         """Start no new jobs for `duration_us`; the running job is not delayed."""
         self._worker.stall(self._scheduler.now_us + duration_us)
 
+    def freeze(self, duration_us: int) -> None:
+        self._worker.freeze(self._scheduler.now_us + duration_us)
+
+    @property
+    def is_frozen(self) -> bool:
+        return self._scheduler.now_us < self._worker.thaws_us
+
     def retime(self) -> None:
         """Reschedule the running job after the disk has become faster; see `DiskWorker.retime`."""
         self._worker.retime()

@@ -116,6 +116,8 @@ class SimDisk(Storage):
         self.tearing = 0.0
         self.snapshots_begun = 0
         self.on_saving: Callable[[], None] = lambda: None
+        self.notice: Callable[[str], None] = lambda signal: None  # see `Host`
+        self._thaws_us = 0
         self.saving_index = 0  # of the last of them
         self.format()
 
@@ -212,13 +214,29 @@ class SimDisk(Storage):
         done_us = self._scheduler.now_us + self._rng.long_tailed(speed.least_us, speed.usual_us)
         if self._rng.strikes("stall", speed.stall):
             done_us += speed.stall_us
+            self.notice("slow-disk")
         if not self._rng.happens(speed.hasty):
             self._last_done_us = done_us = max(done_us, self._last_done_us)
-        self._scheduler.at(done_us, self._finish, self._power_cycles, write.number)
+        self._scheduler.at(done_us, self._unless_frozen, self._finish, self._power_cycles, write.number)
 
     def stall(self, duration_us: int) -> None:
         """Delay writes that start from now on until the stall is over; pending ones are not affected."""
         self._last_done_us = self._scheduler.now_us + duration_us
+
+    def freeze(self, duration_us: int) -> None:
+        """Like `stall`, but no pending operation finishes either."""
+        self._thaws_us = self._scheduler.now_us + duration_us
+        self._last_done_us = max(self._last_done_us, self._thaws_us)
+
+    @property
+    def is_frozen(self) -> bool:
+        return self._scheduler.now_us < self._thaws_us
+
+    def _unless_frozen(self, finish: Callable[..., None], *arguments: object) -> None:
+        if self._scheduler.now_us < self._thaws_us:
+            self._scheduler.at(self._thaws_us, self._unless_frozen, finish, *arguments)
+        else:
+            finish(*arguments)
 
     def make_space(self) -> None:
         """Free disk space and resume the writes that were waiting for it."""
@@ -257,7 +275,7 @@ class SimDisk(Storage):
         if self.download is not None:
             self._keep_download(self.download, self._losses.between(0, len(self._received)))
         self._power_cycles += 1
-        self._last_done_us = 0
+        self._last_done_us = self._thaws_us = 0
         return lost
 
     def _persist_some_writes(self) -> None:
@@ -293,6 +311,8 @@ class SimDisk(Storage):
         while self._in_flight and self._in_flight[0].number in self._done:
             self._done.remove(self._in_flight[0].number)
             self._make_durable(self._in_flight.popleft())
+        if number in self._done:
+            self.notice("overtake")
         self._tell(Persisted(number))
 
     def _breaks(self) -> bool:
@@ -360,15 +380,16 @@ class SimDisk(Storage):
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
         """Store a snapshot; this takes about as long as ten writes."""
         self.on_saving()
+        self.notice("save")
         self.snapshots_begun += 1
         self.saving_index = snapshot.index
         done_us = self._scheduler.now_us + self._rng.long_tailed(self.speed.least_us, 10 * self.speed.usual_us)
         try:
             content = b"".join(chunks)
         except Exception as error:
-            self._scheduler.at(done_us, self._saving_failed, self._power_cycles, error)
+            self._scheduler.at(done_us, self._unless_frozen, self._saving_failed, self._power_cycles, error)
         else:
-            self._scheduler.at(done_us, self._saved, self._power_cycles, snapshot, content)
+            self._scheduler.at(done_us, self._unless_frozen, self._saved, self._power_cycles, snapshot, content)
 
     def _saving_failed(self, power_cycle: int, error: Exception) -> None:
         if power_cycle == self._power_cycles and not self._breaks():
@@ -422,7 +443,7 @@ class SimDisk(Storage):
     def read_chunk(self, request: ChunkRequest) -> None:
         """Read a chunk of a snapshot; this takes as long as a write."""
         done_us = self._scheduler.now_us + self._rng.long_tailed(self.speed.least_us, self.speed.usual_us)
-        self._scheduler.at(done_us, self._chunk_is_read, self._power_cycles, request)
+        self._scheduler.at(done_us, self._unless_frozen, self._chunk_is_read, self._power_cycles, request)
 
     def _chunk_is_read(self, power_cycle: int, request: ChunkRequest) -> None:
         if power_cycle != self._power_cycles:

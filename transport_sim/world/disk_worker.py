@@ -73,7 +73,7 @@ class DiskWorker:
         self._failed = failed
         self._has_failed = False
         self._due_us: deque[int] = deque()  # completion times of the running job's remaining operations
-        self._stalled_until_us = 0
+        self._stalled_until_us = self.thaws_us = 0
         self._interrupts: list[tuple[str, float, Callable[[], None]]] = []
 
     @property
@@ -90,6 +90,13 @@ class DiskWorker:
     def stall(self, until_us: int) -> None:
         """Start no job before `until_us`; the running job is not delayed."""
         self._stalled_until_us = until_us
+
+    def freeze(self, until_us: int) -> None:
+        """Like `stall`, but the running job stops where it is."""
+        now_us = self._scheduler.now_us
+        self.thaws_us = until_us
+        self._stalled_until_us = max(self._stalled_until_us, until_us)
+        self._due_us = deque(due_us if due_us <= now_us else max(due_us, until_us) for due_us in self._due_us)
 
     def retime(self) -> None:
         """Reschedule the running job's remaining operations at the current disk speed, if that is faster."""
@@ -125,7 +132,7 @@ class DiskWorker:
         self.jobs.clear()
         self._due_us.clear()
         self._has_failed = False
-        self._stalled_until_us = 0
+        self._stalled_until_us = self.thaws_us = 0
         self._interrupts = []
         return jobs
 
@@ -137,13 +144,19 @@ class DiskWorker:
         for operation in job.operations:
             at_us += self._lasts_us(operation[0])
             self._due_us.append(at_us)
-        self._scheduler.at(at_us, self._end, job)
+        self._scheduler.at(at_us, self._end_unless_frozen, job)
         if self._interrupts:
             kinds = [operation[0] for operation in job.operations]
             for kind, share, action in self._interrupts:
                 if kind in kinds:
                     self._scheduler.at(begin_us + int(share * (at_us - begin_us)), action)
             self._interrupts = [waiting for waiting in self._interrupts if waiting[0] not in kinds]
+
+    def _end_unless_frozen(self, job: Job) -> None:
+        if self._scheduler.now_us < self.thaws_us:
+            self._scheduler.at(self.thaws_us, self._end_unless_frozen, job)
+        else:
+            self._end(job)
 
     def _end(self, job: Job) -> None:
         if self._has_failed or not self.jobs or self.jobs[0] is not job:

@@ -22,15 +22,7 @@ from quorate.raft.driver.requests import STALE, ChangeMembership, ProposeAll, Re
 from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
-from quorate.raft.events.observer import (
-    DEBUG,
-    ConfigurationChanged,
-    Event,
-    LeadershipLost,
-    RoleChanged,
-    SnapshotFailed,
-    TransferBegun,
-)
+from quorate.raft.events import observer as events
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.members.state_comparison import PROMPT_LEVEL
@@ -92,7 +84,7 @@ class World:
     turn_ended: Callable[[Host], None]
     record: Callable[..., None]
     role_changed: Callable[[Host, str], None]
-    hands_over: Callable[[Host, TransferBegun | LeadershipLost], None]
+    hands_over: Callable[[Host, events.TransferBegun | events.LeadershipLost], None]
     broke: Callable[[str, Exception], None]
     storage_failed: Callable[[Host], None]
     coverage: Coverage
@@ -125,13 +117,14 @@ class Host:
         restoring_us: the duration of a restore; random if None.
         failing_snapshots: overrides `Setting.failing_snapshots` unless None.
         is_overloaded: whether every batch is delayed, and applies only one command.
+        notice: a hook, called with each signal of `faults/states.py`.
         snapshot_us: the duration of a snapshot; random if None.
     """
 
     # CPython reads the attributes of an object more slowly once it has 30 of them outside of slots.
     __slots__ = ("__dict__", "clock", "_rng", "_world", "actor", "disk", "id", "machine", "node", "sessions", "starts")
 
-    level: int | None = DEBUG
+    level: int | None = events.DEBUG
 
     node: Node
     machine: Machine
@@ -154,6 +147,7 @@ class Host:
         self.failing_snapshots: float | None = None
         self.snapshot_us: int | None = None
         self.is_overloaded = False
+        self.notice: Callable[..., None] = lambda *_, **__: None
         self._world = world
         self.joins = id not in world.configuration.members
         self._earlier_lease_reads = 0
@@ -291,11 +285,11 @@ class Host:
 
     def new_restorer(self) -> SimRestorer:
         slicer = SimSlicer(self._slices, self._world.setting)
-        self._restorer = SimRestorer(self._world.scheduler, self._restore_duration_us, slicer, self.machine, self.tell)
-        return self._restorer
+        self.restorer = SimRestorer(self._world.scheduler, self._restore_duration_us, slicer, self.machine, self.tell)
+        return self.restorer
 
     def new_slicer(self) -> SimSlicer:
-        self.slicer = SimSlicer(self._slices, self._world.setting)
+        self.slicer = SimSlicer(self._slices, self._world.setting, self.notice)
         return self.slicer
 
     def new_copy_slicer(self) -> SimSlicer:
@@ -304,7 +298,7 @@ class Host:
 
     def abandon_work(self) -> None:
         """Abandon the restore or the sliced work of a node that no longer runs."""
-        self._restorer.close()
+        self.restorer.close()
         self.slicer.close()
 
     def run(self, actor: SimActor, stack: MachineStack) -> None:
@@ -333,6 +327,7 @@ class Host:
         if world.network.places is not None:
             world.network.places.started(self)
         world.leadership.begin(self.id, self.node.configuration)
+        self.notice("start")
         actor.launch()
 
     def refused(self, error: SchemaDiffers) -> None:
@@ -367,8 +362,9 @@ class Host:
 
     def kill_node(self, loses_power: bool = True, is_clean: bool = False) -> None:
         """Like `crash`, but the `program` lives on."""
-        actor, self.actor = self.actor, None
-        if actor is not None:
+        if (actor := self.actor) is not None:
+            self.notice("rolling-restart" if is_clean else "crash")
+            self.actor = None
             self.changes += 1
             if self._world.trace is not None:
                 self._world.trace.record("crash", node=self.id)
@@ -455,6 +451,8 @@ class Host:
     def pause(self, duration_us: int) -> None:
         """Suspend the node, as in a long garbage collection; its clock keeps running."""
         self.paused_until_us = self._world.scheduler.now_us + duration_us
+        if duration_us:
+            self.notice("pause")
         self.changes += 1
         if self._world.trace is not None:
             self._world.trace.record("pause", node=self.id, until=self.paused_until_us)
@@ -467,6 +465,7 @@ class Host:
     def jump_clock(self, by_us: int) -> None:
         """Make the clock jump forward or back."""
         self.clock.jump(by_us)
+        self.notice("clock-jump")
         self.changes += 1
         if self.actor is not None:
             self.timer.follow_clock()
@@ -587,22 +586,28 @@ class Host:
         for receiver, message in messages:
             world.checker.sent(self, receiver, message)
             world.audit.sent(self, receiver, message)
+            self.notice(message, receiver)
         world.record(self.id, messages)
         world.network.send(self.id, messages)
 
-    def observe(self, event: Event) -> None:
+    def observe(self, event: events.Event) -> None:
         """Forward a node's event. The checker does not rely on events; it inspects the node directly."""
         self._world.audit.observe(self, event)
-        if type(event) is RoleChanged:
+        self.notice(event)
+        if type(event) is events.RoleChanged:
             self._world.leadership.observe(event)
             self._world.role_changed(self, event.role)
             return
         snapshots = None if self.actor is None else self.actor.behaviour.snapshots
-        if type(event) is ConfigurationChanged:
+        if type(event) is events.ConfigurationChanged:
             self._world.leadership.observe(event)
-        elif type(event) is TransferBegun or type(event) is LeadershipLost:
+        elif type(event) is events.TransferBegun or type(event) is events.LeadershipLost:
             self._world.hands_over(self, event)
-        elif type(event) is SnapshotFailed and snapshots is not None and isinstance(snapshots.failure, InvariantError):
+        elif (
+            type(event) is events.SnapshotFailed
+            and snapshots is not None
+            and isinstance(snapshots.failure, InvariantError)
+        ):
             raise snapshots.failure  # the node would treat the violation as a mere snapshot failure
         self._world.coverage.observe(self, event)
 
@@ -779,7 +784,7 @@ class Audit(Protocol):
     def change(self, host: Host, changes: list[Change], reply: Reply) -> Reply: ...
     def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None: ...
     def sent(self, host: Host, receiver: str, message: Message) -> None: ...
-    def observe(self, host: Host, event: Event) -> None: ...
+    def observe(self, host: Host, event: events.Event) -> None: ...
 
 
 class Coverage(Protocol):
@@ -792,4 +797,4 @@ class Coverage(Protocol):
     def reported_down(self, host: Host, member: str) -> None: ...
     def asked_to_read(self, host: Host, consistency: str) -> None: ...
     def answered(self, error: Exception | None, result: object) -> None: ...
-    def observe(self, host: Host, event: Event) -> None: ...
+    def observe(self, host: Host, event: events.Event) -> None: ...

@@ -42,11 +42,17 @@ class Packet(NamedTuple):
 
 @dataclass(eq=False)
 class Hold:
-    """A rule that holds back messages of the given types on the given links until it is released."""
+    """A rule that holds back messages of the given types on the given links until it is released.
+
+    Attributes:
+        kind: "latency" holds each message, "duplicate" a copy of each, "reorder" about every second one, and "drop"
+            loses them.
+    """
 
     links: Collection[tuple[str, str]]
     types: Collection[type[Message]]
     packets: list[Packet] = field(default_factory=list)
+    kind: str = "latency"
 
 
 @dataclass
@@ -81,6 +87,7 @@ class Network:
         filter: optional; called with (sender, receiver, message), and returns False to suppress the message.
         history: what has happened on each link.
         delivered: the number of delivered messages.
+        on_fault, on_cut: hooks, called with the kind and the link of each fault of a message, and with each new `cut`.
         places: the members' addresses, if they may move; None if every member is always reachable.
     """
 
@@ -99,6 +106,8 @@ class Network:
         self.holds: list[Hold] = []
         self.history: defaultdict[tuple[str, str], LinkHistory] = defaultdict(LinkHistory)
         self.delivered = 0
+        self.on_fault: Callable[[str, tuple[str, str]], None] = lambda kind, link: None
+        self.on_cut: Callable[[set[tuple[str, str]]], None] = lambda links: None
         self.places: HostAddresses | None = None
         self.trace: Recorder | None = None
         self._past: dict[tuple[str, type[Message]], deque[tuple[Any, ...]]] | None = None
@@ -119,6 +128,7 @@ class Network:
     def cut(self, links: set[tuple[str, str]]) -> None:
         self.note_change(self._cut ^ links)
         self._cut = links
+        self.on_cut(links)
         if self.trace is not None:
             self.trace.record("cut", links=sorted(links))
 
@@ -145,10 +155,12 @@ class Network:
                 continue
             rng = self._rng_of(link)
             if network_conditions.drop and rng.strikes("drop", network_conditions.drop):
+                self.on_fault("drop", link)
                 self._lose(link, id, "loss")
                 continue
             self._carry(link, message, id, network_conditions.reorder)
             if network_conditions.duplicate and rng.strikes("duplicate", self._duplicate_of(message)):
+                self.on_fault("duplicate", link)
                 if self.trace is not None:
                     self.trace.record("duplicate", node=sender, to=receiver, id=id)
                 self._carry(
@@ -176,6 +188,7 @@ class Network:
         history = self.history[link]
         late_us = rng.between(0, network_conditions.late_us) if network_conditions.reorder else 0
         if reorder and rng.strikes("reorder", reorder):
+            self.on_fault("reorder", link)
             arrival += late_us
             history.disturb(arrival)
         elif link[1] in self.late and rng.strikes("late"):
@@ -213,6 +226,17 @@ class Network:
         """Repair every link."""
         self.cut = set()
 
+    def cut_for(self, links: set[tuple[str, str]], duration_us: int) -> None:
+        """Cut these links in place of any others, and repair them later unless another cut has replaced them."""
+        self.cut = links
+        self._scheduler.after(duration_us, lambda: self.heal() if self._cut is links else None)
+
+    def disturb(self, kind: str, links: Collection[tuple[str, str]], duration_us: int) -> None:
+        """Subject all messages on some links to one kind of `Hold` for a while."""
+        hold = self.hold(links, Message.__subclasses__())
+        hold.kind = kind
+        self._scheduler.after(duration_us, self.release, hold)
+
     def hold(self, links: Collection[tuple[str, str]], types: Collection[type[Message]]) -> Hold:
         """Hold back matching messages as they arrive, including those already in flight."""
         hold = Hold(links, types)
@@ -240,15 +264,18 @@ class Network:
         """Deliver a message again."""
         self.history[packet.link].spoil(self._scheduler.now_us)
         self._faults["replayed"] += 1
+        self.on_fault("duplicate", packet.link)
         if self.trace is not None:
             self.trace.record("duplicate", node=packet.link[0], to=packet.link[1], id=packet.id)
         self._scheduler.after(0, self._arrive, *packet)
 
     def _arrive(self, link: tuple[str, str], message: Message, id: int, place: str) -> None:
         for hold in self.holds:
-            if type(message) in hold.types and link in hold.links:
-                self._faults["held"] += 1
-                hold.packets.append(Packet(link, message, id, place))
+            if (
+                type(message) in hold.types
+                and link in hold.links
+                and self._stops(hold, Packet(link, message, id, place))
+            ):
                 return
         if link in self._cut:
             self._faults["cut"] += 1
@@ -264,6 +291,21 @@ class Network:
                 self._lose(link, id, "down")
             elif self.trace is not None:
                 self.trace.record("deliver", node=link[1], **{"from": link[0]}, id=id)
+
+    def _stops(self, hold: Hold, packet: Packet) -> bool:
+        """Apply a hold to a message that matches it; return whether the message goes no further now."""
+        link = packet.link
+        if hold.kind == "reorder" and self._rng_of(link).happens(0.5):
+            return False
+        self.on_fault(hold.kind, link)
+        if hold.kind == "drop":
+            self._lose(link, packet.id, "loss")
+            return True
+        self._faults["held"] += 1
+        hold.packets.append(packet)
+        if hold.kind == "duplicate" and self.trace is not None:
+            self.trace.record("duplicate", node=link[0], to=link[1], id=packet.id)
+        return hold.kind != "duplicate"
 
     def _lose(self, link: tuple[str, str], id: int, why: str) -> None:
         if why == "loss":

@@ -39,6 +39,7 @@ class SimRestorer:
         self._innermost = machine
         self._tell = tell
         self._is_closed = False
+        self._resumes_us = 0
 
     def restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int | None) -> bool:
         """Restore the machine; return whether the restore has finished. If not, `MachineRestored` is sent later."""
@@ -50,6 +51,10 @@ class SimRestorer:
         self._take(machine, iter(chunks), [], lasts_us // PARTS)
         return False
 
+    def prolong(self, duration_us: int) -> None:
+        """Take no further chunk for this long."""
+        self._resumes_us = self._scheduler.now_us + duration_us
+
     def close(self) -> None:
         """Cancel a restore, because the node is down."""
         self._is_closed = True
@@ -57,6 +62,9 @@ class SimRestorer:
 
     def _take(self, machine: Any, chunks: Iterator[bytes], taken: Sequence[bytes], pause_us: int) -> None:
         if self._is_closed:
+            return
+        if self._scheduler.now_us < self._resumes_us:
+            self._scheduler.at(self._resumes_us, self._take, machine, chunks, taken, pause_us)
             return
         chunk = next(chunks, None)
         if chunk is not None:

@@ -22,7 +22,7 @@ class RandomSource:
 
     def __init__(self, seed: int, decision_log: DecisionLog | None = None, name: str = "") -> None:
         self.decision_log = DecisionLog() if decision_log is None else decision_log
-        self._seed = seed
+        self.seed = seed
         self._name = name
         self._decided = 0
         stream = hashlib.blake2b(f"{seed} {name}".encode(), digest_size=16).digest()
@@ -30,7 +30,7 @@ class RandomSource:
 
     def fork(self, name: str) -> RandomSource:
         """Return a source with its own stream, determined by the seed and the name."""
-        return RandomSource(self._seed, self.decision_log, f"{self._name}{name}")
+        return RandomSource(self.seed, self.decision_log, f"{self._name}{name}")
 
     def happens(self, probability: float) -> bool:
         """Return True with this probability, from 0 to 1. Probability 0 consumes no random number."""

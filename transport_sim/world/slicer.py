@@ -35,7 +35,10 @@ class SimSlicer:
         rests: how often work has been suspended between two slices.
     """
 
-    def __init__(self, rng: RandomSource, setting: Setting) -> None:
+    def __init__(
+        self, rng: RandomSource, setting: Setting, notice: Callable[[str], None] = lambda signal: None
+    ) -> None:
+        self._notice = notice
         self.rests = 0
         self._resting = 0  # work on a copy of the state may rest beside other work
         self._rng = rng
@@ -81,6 +84,7 @@ class SimSlicer:
             for _ in steps:
                 self.rests += 1
                 self._resting += 1
+                self._notice("rest")
                 try:
                     yield
                     while self._extra_ms:

@@ -176,6 +176,7 @@ class StoredDisk(ByteDisk):
     def save_snapshot(self, snapshot: Snapshot, chunks: Iterable[bytes]) -> None:
         """Store a snapshot; its content is read in chunks, while other operations continue."""
         self.on_saving()
+        self.notice("save")
         self.snapshots_begun += 1
         self.saving_index = snapshot.index
         content = bytearray()
