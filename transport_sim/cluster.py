@@ -234,7 +234,8 @@ class Cluster:
     def allow_divergence(self, victim: Host) -> None:
         """Let one member diverge and stop for that reason. Stop losing messages, which would delay the detection."""
         self.setting.application.stop_comparing()
-        self.network.network_conditions.drop = 0.0
+        if Exemption.ENDLESS_LOSS.covers(self.network.network_conditions.drop):
+            self.network.network_conditions.drop = 0.0
         self.world.broke = lambda id, error: (
             None if id == victim.id and isinstance(error, StateDiffers) else self.report_failure(id, error)
         )

@@ -13,6 +13,7 @@ from quorate.raft.machines.session_commands import MACHINE_LEVEL, plain, stamp
 from quorate.raft.members.state_comparison import PROMPT_LEVEL
 from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host, Reply
 
 from .cluster import Cluster
@@ -155,7 +156,7 @@ class Epilogue:
     def _can_spare(self, hosts: Sequence[Host]) -> bool:
         """Whether the cluster can run without these hosts (assumption 1 of docs/contract.md)."""
         others = [host for host in self._recovery.settled if host not in hosts]
-        return suffices(self._cluster.checker.configurations(), others)
+        return not Exemption.LAST_MAJORITY.covers(not suffices(self._cluster.checker.configurations(), others))
 
     def _replace(self, leader: Host, host: Host, witness: bool) -> bool:
         host.crash()

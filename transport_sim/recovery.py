@@ -12,6 +12,7 @@ from quorate.transport_sim.checks.quorums import is_quorum, voter_sets_of
 from quorate.transport_sim.workloads.hostile_client import HostileClient
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 
 from .cluster import Cluster
@@ -109,7 +110,7 @@ class Recovery:
         if not (self._cluster.programs.differ or has_versions):
             return
         self.run_while_alive(self._level_is_raised, "the feature level does not rise", "M10")
-        if self._cluster.setting.boards:
+        if Exemption.BOARD.covers(self._cluster.setting.boards):
             return  # boards never upgrade their state machine version
         # The leader needs all members to respond to the same query, and backs off between queries.
         messages = 2 * len(self._members())
@@ -188,13 +189,17 @@ class Recovery:
         if places is None or scheduler.run_until(scheduler.now_us + 3 * self._timeout_us, self._converged):
             return
         lost = [cluster.host(id) for id in sorted({id for id, _ in places.lost_links()})]
+        if not Exemption.ASTRAY.covers(lost):
+            return
         places.announce_addresses(lost)
         for host in lost:
             host.crash()
             host.start()
 
     def _stop_dropping_messages(self) -> None:
-        self._cluster.network.network_conditions.drop = 0.0
+        conditions = self._cluster.network.network_conditions
+        if Exemption.ENDLESS_LOSS.covers(conditions.drop):
+            conditions.drop = 0.0
 
     def check_outcomes(self, clients: Collection[Ledger], at_most_once: Collection[bytes] = ()) -> None:
         """Check that every acknowledged command was applied exactly once, and that no refused command was applied.

@@ -17,6 +17,7 @@ from quorate.raft.membership import Configuration
 from quorate.transport_sim.faults.fault_profile import FaultProfile
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.cluster_setting import MODEL, REAL, Setting
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_sim.world.rng import RandomSource
@@ -98,7 +99,9 @@ def draw_setting(
     # Leases assume a bounded clock drift (L2), so no run with jumping clocks uses them.
     min_ms, max_ms = election_timeout_ms // 4, election_timeout_ms
     least_ms = min_ms if "leases" in focus else 0
-    promises_ms = (0,) if "clock-jump" in profile.struck else (least_ms, min_ms, max_ms, max_ms)
+    promises_ms = (
+        (0,) if Exemption.WILD_CLOCK.covers("clock-jump" in profile.struck) else (least_ms, min_ms, max_ms, max_ms)
+    )
     config = Config(
         election_timeout_ms=election_timeout_ms,
         commit_delay_ms=rng.fork("news").pick((0, 5, 5, 20)),
@@ -153,7 +156,7 @@ def draw_setting(
     has_addresses = may_move and moving.happens(0.7)  # a restored cluster may have no addresses
     addresses = {id: initial_address(id) for id in first if has_addresses}
     # A node stops if its release is too old, and under the `never` policy it would lose its data on restart.
-    is_current = policy is NEVER or application.waits_for_schema
+    is_current = Exemption.VOLATILE_DISK.covers(policy is NEVER) or application.waits_for_schema
     programs = {} if is_current else _draw_feature_levels(rng.fork("programs"), ids, nodes, profile)
     if has_addresses and moving.happens(MOVING_AT_BASE_LEVEL):
         programs = dict.fromkeys(ids, BASE_LEVEL)
@@ -178,7 +181,7 @@ def draw_setting(
         if "busy" in kinds
         else 0.0,
         long_snapshots=rng.fork("long snapshots").pick((0.0, 0.0, 0.0, 0.5))
-        if "pause" in kinds and not of_users and "lasting" not in focus
+        if "pause" in kinds and not of_users
         else 0.0,
         sliced_work=sliced_work,
         long_work=0.0 if of_users else long_work,

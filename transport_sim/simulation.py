@@ -48,6 +48,7 @@ from quorate.transport_sim.workloads.store import Oracle
 from quorate.transport_sim.workloads.workload import Workload, allowance_s
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import CommittedLost, InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.initial_state import write_initial_state
@@ -238,6 +239,7 @@ class Simulation:
         cluster = Cluster(root, setting)
         self._use(cluster)
         hosts = cluster.hosts
+        is_volatile = Exemption.VOLATILE_DISK.covers(hosts[0].disk.forgets)
         configuration = cluster.setting.configuration
         members = [host for host in hosts if host.id in configuration.members]
         if profile.past and not configuration.witnesses:
@@ -286,7 +288,7 @@ class Simulation:
         self.reader = HostileClient("r", scheduler, root.fork("reader"), hosts, pause_us, record, readings=readings)
         self.operator = Operator(cluster, root.fork("operator"), self._kinds)
         self._usurper: LeaseAttack | None = None
-        if profile.usurper and len(members) > 2 and not hosts[0].disk.forgets:
+        if profile.usurper and len(members) > 2 and not is_volatile:
             self._usurper = LeaseAttack(cluster, self._read_at, self._propose_to, self._pause, self._hold)
         self._idle_periods = IdlePeriods(cluster, root.fork("lull"), self._fall_silent)
         if self.config.quiescent_timeouts and self._usurper is None:
@@ -294,7 +296,7 @@ class Simulation:
         self._replacement = Replacement(cluster, root.fork("replacement"), self.operator)
         self._injector = Injector(cluster, root.fork("injector"), profile, self._replacement)
         self._aim_faults()
-        if "membership" in self._kinds and "crash" in profile.struck and not hosts[0].disk.forgets:
+        if "membership" in self._kinds and "crash" in profile.struck and not is_volatile:
             Turnover(
                 cluster,
                 root.fork("turnover"),
@@ -304,11 +306,11 @@ class Simulation:
                 profile.focus,
             )
         self.embedded: EmbeddedMembers | None = None
-        may_embed = not (user_test or setting.boards or hosts[0].disk.forgets)
+        may_embed = not (user_test or setting.boards or is_volatile)
         if user_test.while_leader or (may_embed and root.fork("embedded").happens(EMBEDDED_SHARE)):
             self._embed_members(shared)
         self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
-        if "lasting" in self._kinds and not hosts[0].disk.forgets:
+        if "lasting" in self._kinds and not is_volatile:
             if profile.lasting:
                 self._lasting.begin_soon()
             elif profile.focus and not (is_typed or profile.usurper) and root.fork("final").happens(FINAL):
@@ -343,7 +345,9 @@ class Simulation:
         for job in self._user_test.while_leader:
             LeaderJobs(self.embedded, self.processes, shared).add(job)
         # A wiped host gets its first release back, and older releases cannot join by themselves.
-        if {"membership", "crash", "bit-rot"} <= set(self._kinds) and not self.cluster.programs.differ:
+        if {"membership", "crash", "bit-rot"} <= set(self._kinds) and not Exemption.OLD_RELEASE.covers(
+            self.cluster.programs.differ
+        ):
             self._replacement.wipe_regularly(self._injector)
 
     def _header(self, only: Collection[str] | None) -> Line:
@@ -564,6 +568,8 @@ class Simulation:
             self._lasting.outlast_stall()
             self.recover()
         except CommittedLost as loss:
+            if not Exemption.UNSYNCED_ENTRY.covers(self.config.may_lose_acknowledged):
+                raise
             self.faults["lost-commit"] += 1
             self._lost = f"{loss.message} (at {self.scheduler.now_us / 1e6:.6f} s)"
             aftermath = Aftermath(self.cluster)

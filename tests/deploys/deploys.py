@@ -15,6 +15,7 @@ from quorate.transport_sim.service.service import AbandonedError
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
 from quorate.typed.snapshots import UnreadableField
 from tests.deploys.designs import ALARM_MS
@@ -114,7 +115,7 @@ class Deploys(Workload):
         self.is_deploying = True
         is_deployed = self._deploy_edit(name, edit)
         self.is_deploying = False
-        if self.refusals:
+        if Exemption.REFUSED_RELEASE.covers(self.refusals):
             raise AbandonedError
         may_return = is_deployed and edit.kind == SAFE and before.version == edit.design.version
         self.previous = before if may_return else None

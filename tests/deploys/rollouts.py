@@ -13,6 +13,7 @@ from quorate.transport_sim.service.worker import STOP_TIMEOUT_MS
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import REAL
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED, POWER_LOSS, RELOADED
 from tests.deploys.history import History, Report
@@ -134,7 +135,7 @@ class Releases(Workload):
         except UnknownCommand:
             self.service.seen["queries that reach a member without them"] += 1
         except QuorateError as error:
-            if self._is_gentle and not self._troubles.count and worker.is_open:
+            if worker.is_open and not Exemption.CALL_IN_OUTAGE.covers(self._troubles.count or not self._is_gentle):
                 raise InvariantError("T5", f"without any fault, a call of {worker} raises {error!r}") from error
         self._pending.remove(worker)
 

@@ -6,6 +6,7 @@ from quorate.runtime.options import AUTO
 from quorate.transport_sim.checks.quorums import is_quorum
 from quorate.transport_sim.service.workload import Step
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.lives.life import NAMES, E, Life
 
@@ -155,7 +156,7 @@ class Lives(Life):
         lost = self.rng.shuffle(self.peers)[: self.rng.pick((1, 1, 1, len(self.peers) // 2 + 1))]
         if self.rng.happens(0.4):
             self.stop(*self.peers)
-        self.is_excused |= self._is_first_commit_pending()
+        self.is_excused |= Exemption.BOOTSTRAP.covers(self._is_first_commit_pending())
         self.wipe(*lost)
         self._note_keepers()
         self._deploy([id for id in self.peers if id not in self.running])
@@ -243,11 +244,11 @@ class Lives(Life):
 
     def _note_edit(self, peers):
         lists = {frozenset(each) for each, _ in self.settings.values()}
-        self.is_excused |= self._is_first_commit_pending() and lists != {frozenset(peers)}
+        self.is_excused |= Exemption.BOOTSTRAP.covers(self._is_first_commit_pending() and lists != {frozenset(peers)})
 
     def _note_keepers(self):
         for id in self.running if self.born_us else ():
-            self.is_excused |= not any(map(self.has_data, self.settings[id][0]))
+            self.is_excused |= Exemption.HIDDEN_CLUSTER.covers(not any(map(self.has_data, self.settings[id][0])))
 
     # Checks
 

@@ -13,6 +13,7 @@ from quorate.transport_sim.checks.quorums import is_quorum
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from tests.workers.releases import First, Second, Third
 
 MAX_REPLICAS = 20
@@ -49,7 +50,8 @@ class NameServer:
             answer = [address for address in listed if not rng.happens(self.missing)]
             self._caches[id] = now_s + 2 * self.lag_s * rng.unit(), answer
         needed = [platform.addresses[each] for each in platform.pods if platform.has_data(each)] or [self.shared]
-        return answer if not answer or {*answer} & {*needed} else [*answer, needed[0]]
+        hides_cluster = answer and not {*answer} & {*needed}
+        return [*answer, needed[0]] if Exemption.HIDDEN_CLUSTER.covers(hides_cluster) else answer
 
 
 class Platform(Workload):
@@ -395,7 +397,7 @@ class Replicas(Platform):
             repair[1]()
         super().reconcile()
         # A platform that deletes disks during a fault may break assumption 1. Those that were needed come back.
-        for id in self.lost_voters():
+        for id in filter(Exemption.LAST_MAJORITY.covers, self.lost_voters()):
             self.service.seen["voters that a fault has kept from handing over"] += 1
             self.create(id, self.service.sites[id].release)
 

@@ -13,10 +13,47 @@ SCENARIOS = "tests/transport_sim/test_scenarios_progress.py"
 ONE_IN_TROUBLE = f"{SCENARIOS}::test_one_faulty_member_does_not_block_progress"
 ALL_SLOW = f"{SCENARIOS}::test_slow_disks_delay_the_cluster_but_do_not_stop_it"
 WANTED = f"{SCENARIOS}::test_preferred_member_with_a_slow_disk_causes_no_leadership_flapping"
+RECURRING = f"{SCENARIOS}::test_majority_is_undisturbed_by_recurring_trouble_elsewhere"
+ONLY_HUB = f"{SCENARIOS}::test_only_member_that_reaches_a_majority_is_elected"
 
 NEXT_FOLLOWER = "            last = self.sendable_to(follower)\n"
 
 PROGRESS = (
+    _in_core(
+        "a member defers to rivals that reach nobody else",
+        "role",
+        "            node.eligibility.pre_vote_granted(message.term, now)\n",
+        "            node.eligibility.pre_vote_granted(message.term, now)\n"
+        "            if getattr(node, 'rival', message).sender != message.sender:\n"
+        "                node.eligibility.wait_for_rival(now + 3 * node.config.election_timeout_ms)\n"
+        "            node.rival = message\n",
+        ONLY_HUB,
+    ),
+    _in_core(
+        "a leader hands over whenever a follower returns",
+        "leader",
+        "            progress.returned(now)\n",
+        "            progress.returned(now)\n"
+        "            if self.node.transfer is None and self.transfers.best(now):\n"
+        "                self.transfers.begin(0, None, now)\n",
+        RECURRING,
+    ),
+    _in_core(
+        "a leader repeats its commit notice after every heartbeat",
+        "leader",
+        "        self.witness_mode.beat()\n",
+        "        self.witness_mode.beat()\n"
+        "        for progress in self.progress.values():\n"
+        "            progress.sent_commit = 0\n",
+        RECURRING,
+    ),
+    _in_core(
+        "a deposed leader campaigns while its rival's votes are being written",
+        "node",
+        "self.eligibility.wait_for_rival(now)",
+        "pass",
+        f"{SCENARIOS}::test_deposed_leader_lets_its_rival_collect_slow_votes",
+    ),
     _in_core(
         "followers of a killed leader all campaign when their promise ends",
         "members/eligibility",

@@ -269,3 +269,28 @@ def test_checker_detects_replication_that_is_late_or_needless(monkeypatch, metho
         monkeypatch.setattr(Progress, method, bug)
         cluster.propose()
         cluster.run(5 * cluster.election_timeout_ms)
+
+
+@pytest.mark.contract("P1", "P2", "P3")
+@pytest.mark.parametrize("trouble", ELSEWHERE)
+@pytest.mark.long
+def test_majority_is_undisturbed_by_recurring_trouble_elsewhere(trouble):
+    with Scenario(5, heartbeat_interval_ms=330) as cluster:
+        cluster.elect("n1")
+        cluster.run(6 * cluster.election_timeout_ms)
+        for _ in range(STEPS):
+            keep_up(cluster, trouble, 1)
+            if cluster.leader() is not None:
+                cluster.propose()
+            cluster.run(cluster.election_timeout_ms // 2)
+        cluster.run(5 * cluster.election_timeout_ms)
+
+
+@pytest.mark.contract("P1", "E5")
+def test_only_member_that_reaches_a_majority_is_elected():
+    with Scenario(5, heartbeat_interval_ms=330) as cluster:
+        cluster.elect("n1")
+        cluster.crash("n1")
+        cluster.cut(*between(["n2"], ["n3"], ["n4"]))
+
+        cluster.expect_leader("n5")

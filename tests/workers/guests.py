@@ -20,6 +20,7 @@ from quorate.transport_sim.service.worker import SimRendezvous
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_zmq.sockets.address import Address
 
 PATIENT_S = 10.0
@@ -112,7 +113,8 @@ class Guests(Workload):
             await guest.loop.sleep(guest.rng.long_tailed(20_000, 200_000) / 1e6)
 
     async def _create(self, guest, key, timeout):
-        must_succeed = self.service.plan.is_gentle and timeout == PATIENT_S and guest.latest
+        may_fail = Exemption.CALL_IN_OUTAGE.covers(not self.service.plan.is_gentle)
+        must_succeed = not may_fail and timeout == PATIENT_S and guest.latest
         try:
             was_new = await guest.calls.cas(key, None, b"1", timeout)
         except QuorateError as error:

@@ -15,6 +15,7 @@ from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.workloads.workload import judge
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 
 PATIENT_S = 10.0
 LATE_S = 1.0  # by which a call may outlast its timeout
@@ -99,7 +100,8 @@ class Calls(Workload):
     def _finish(self, worker, call, returned, error, position):
         self._check_answer(worker, call)
         if error is not None:
-            must_succeed = self.service.plan.is_gentle and worker.is_open and call.timeout == PATIENT_S
+            may_fail = Exemption.CALL_IN_OUTAGE.covers(not self.service.plan.is_gentle)
+            must_succeed = not may_fail and worker.is_open and call.timeout == PATIENT_S
             if must_succeed or not isinstance(error, QuorateError):
                 raise InvariantError("H10", f"a call of {worker} raises {error!r}") from error
             if not (call.is_read or isinstance(error, OutcomeUnknown | TookEffect)):
@@ -121,7 +123,7 @@ class Calls(Workload):
             raise InvariantError("H3", f"a call of {worker} is answered twice")
         self._pending[worker].remove(call)
         took_s = self.service.now_s() - call.begun_s
-        if took_s > call.timeout + LATE_S and worker.thaws_s < call.begun_s:
+        if took_s > call.timeout + LATE_S and not Exemption.FROZEN_PROCESS.covers(worker.thaws_s >= call.begun_s):
             raise InvariantError("H3", f"a call of {worker} with a timeout of {call.timeout} s takes {took_s:.1f} s")
 
     async def _poll(self, worker):
@@ -229,7 +231,7 @@ class Jobs(Workload):
             # The limits of H12: the other was silent, or a frozen owner has kept it from attaching.
             suspects = [other] if launches == site.launches else site.started
             is_excused = other is not worker and any(each.thaws_s >= began_s for each in suspects)
-            if other.is_alive and other.site is site and not is_excused:
+            if other.is_alive and other.site is site and not Exemption.FROZEN_PROCESS.covers(is_excused):
                 raise InvariantError("H12", f"{worker} starts a job while that of {other} runs")
 
 
@@ -251,7 +253,7 @@ class Leases(Workload):
 
     def check(self):
         for worker, (lease, launches) in self._leases.items():
-            if not worker.is_alive or (lease.lost and not self.service.plan.is_gentle):
+            if not worker.is_alive or Exemption.CALL_IN_OUTAGE.covers(lease.lost and not self.service.plan.is_gentle):
                 continue
             store = self.service.cluster.leader().machine.store
             if lease.lost or store.read(kv_commands.get(worker.name.encode())).value is None:

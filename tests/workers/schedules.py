@@ -20,6 +20,7 @@ from quorate.runtime.schedules import PREFIX, Progress
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from tests.workers.workers import Workers
 
 START_MS = 1_800_000_000_000
@@ -74,7 +75,7 @@ class Schedules(Workload):
         self._leads = {}
         self._special = None  # what a step has the ticks of "common" do instead
         begins_below_level = rng.happens(0.3)
-        self._is_fenced = rng.happens(0.5) and not begins_below_level  # tenures may overlap (H7)
+        self._is_fenced = rng.happens(0.5) and not Exemption.OLD_RELEASE.covers(begins_below_level)
         self._level = owner.TICK_LEASE_LEVEL
         service.enter_context(patch.object(owner, "TICK_LEASE_LEVEL", 1000 if begins_below_level else self._level))
         service.enter_context(patch.object(claim, "TTL_S", TTL_S))

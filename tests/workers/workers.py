@@ -16,6 +16,7 @@ from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from tests.workers.audit import why_untrue
 from tests.workers.releases import Breaking, First, Retyped, Second, Third, rewriting
 
@@ -202,7 +203,7 @@ class Workers(Workload):
         if not scheduler.run_until(scheduler.now_us + 30_000_000, lambda: disk.has_failed or not disk.fails):
             raise InvariantError("H10", "after 30 s, the member has written nothing")
         scheduler.run_until(scheduler.now_us + service.cluster.timeout_us, note_failures)
-        if service.buffer_bytes > 10_000 and spared:
+        if spared and not Exemption.FROZEN_PROCESS.covers(service.buffer_bytes <= 10_000):
             raise InvariantError("H10", f"the member has failed, but not in {spared}")
         for worker in doomed:
             if worker.is_alive:

@@ -16,6 +16,7 @@ from quorate.actors.storage.policy import ALWAYS
 from quorate.raft.entries import CONFIGURATION, Entry
 from quorate.raft.ready import Write
 from quorate.transport_sim.world.checker_state import CheckerState, CommittedLost, InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
@@ -303,7 +304,9 @@ class Durability:
 
         Members with wiped disks may bootstrap a second cluster (assumption 3).
         """
-        if (not configuration.cluster and self._states[voter.id].lost_chain) or self._is_foreign(voter.id):
+        if (
+            Exemption.HIDDEN_CLUSTER.covers(not configuration.cluster and self._states[voter.id].lost_chain)
+        ) or self._is_foreign(voter.id):
             return False
         return configuration.counts(voter.id, voter.disk.incarnation)
 

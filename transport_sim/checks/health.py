@@ -12,6 +12,7 @@ from quorate.raft.events.observer import FollowerHealth
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import AppendAccepted, SnapshotReceived
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 
 
@@ -146,7 +147,7 @@ class Health:
         follower = reign.followers.get(id)
         if follower is None:
             follower = reign.followers[id] = Follower(now_ms)
-        if follower.match_index >= reign.last_index or self._installs(id):
+        if follower.match_index >= reign.last_index or Exemption.INSTALLING.covers(self._installs(id)):
             follower.advanced_ms = now_ms
         if not follower.is_stuck and now_ms - follower.advanced_ms >= self._grace_ms:
             raise InvariantError(

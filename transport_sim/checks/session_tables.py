@@ -8,6 +8,7 @@ from quorate.raft.machines.revocations import Revocations, names_in
 from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 
 from .session_model import SessionModel
@@ -27,7 +28,7 @@ class SessionTables:
             return
         if host.node.log.is_paused:
             return  # the next entry may have expired sessions already
-        if host.machine.is_provisional:
+        if Exemption.PROVISIONAL_STATE.covers(host.machine.is_provisional):
             return  # its replies may have other sizes
         self._checked[host.id] = host.starts, index
         self.check(host.id, host.sessions, index)

@@ -48,7 +48,7 @@ class Stability:
         if rivals and not self._has_rival:
             # Judge a higher term when it arises: a member that is cut off deposes the leader much later (E6).
             self._has_rival = True
-            self._is_excused = self._has_reason(leader) or any(map(self._has_old_pre_votes, rivals))
+            self._is_excused = self._has_reason(leader) or any(self._has_old_pre_votes(host, leader) for host in rivals)
         if leader.actor is not None and leader.node.leads(self._term):
             return
         self._leader = None
@@ -67,14 +67,15 @@ class Stability:
         now_us = self._conditions.now_us
         return now_us - self._unsettled_us > self._half_period_us(leader, *self._conditions.neighbours(leader, now_us))
 
-    def _has_old_pre_votes(self, rival: Host) -> bool:
+    def _has_old_pre_votes(self, rival: Host, leader: Host) -> bool:
         """Whether a host may have raised its term with pre-votes from before the election, or before its own pause."""
         conditions = self._conditions
         since_us = conditions.now_us - conditions.timeout_us
         if self._elected_us > since_us:
             return True
         links = [link for host in conditions.hosts for link in conditions.links(host, rival)]
-        is_new = conditions.now_us - self._elected_us < self._half_period_us(rival)
+        has_followed = conditions.claimed_us(leader, [rival]) > self._elected_us
+        is_new = not has_followed and conditions.now_us - self._elected_us < self._half_period_us(rival)
         is_delayed = rival.paused_until_us > since_us or (is_new and any(link.lossy_us > since_us for link in links))
         return Exemption.TROUBLED_LEADER.covers(rival.node.vote == rival.id and is_delayed)
 

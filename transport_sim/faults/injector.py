@@ -8,6 +8,7 @@ from quorate.raft.quorum import majority
 from quorate.raft.storage.disk import RENAME, SYNC, SYNC_DIRECTORY
 from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership
 from quorate.transport_sim.world.rng import RandomSource
@@ -44,7 +45,7 @@ class Injector(FaultSource):
         self._stopping = RollingRestart(cluster, install=lambda host: None)
         self._refusals = Refusals(cluster, rng.fork(" refusals"))
         self._faults = rng.decision_log.faults
-        self._forget = cluster.hosts[0].disk.forgets  # whether restarted machines have lost their disks
+        self._forget = Exemption.VOLATILE_DISK.covers(cluster.hosts[0].disk.forgets)
         for host in cluster.hosts:
             host.disk.tearing = profile.tearing
         actions = {
@@ -208,7 +209,11 @@ class Injector(FaultSource):
         """Restart some or all machines at new addresses, or with their addresses swapped."""
         places = self._network.places
         # Assumption 4 of docs/contract.md: a joining member does not move before it has received a configuration.
-        running = [host for host in self._hosts if host.actor is not None and host.node.configuration.members]
+        running = [
+            host
+            for host in self._hosts
+            if host.actor is not None and not Exemption.ASTRAY.covers(not host.node.configuration.members)
+        ]
         hosts = self._rng.shuffle(running)[: self._rng.pick((1, 2, len(self._hosts)))]
         swap = self._rng.happens(0.5) and len(hosts) > 1
         durations_us = [self._duration() for _ in hosts]

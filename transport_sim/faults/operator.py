@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host, Reply
 from quorate.transport_sim.world.repeated import Repeated
 from quorate.transport_sim.world.rng import RandomSource
@@ -134,7 +135,7 @@ class Operator(Repeated):
                 host.prepare_to_join()
                 if host.actor is None:
                     continue  # its disk is corrupt
-                if self._rng.happens(JOIN_CRASH_PROBABILITY) and not host.disk.forgets:
+                if self._rng.happens(JOIN_CRASH_PROBABILITY) and not Exemption.VOLATILE_DISK.covers(host.disk.forgets):
                     host.crash()
             changes.append(self._change_of(host, part))
         return changes

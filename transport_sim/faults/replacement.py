@@ -11,6 +11,7 @@ from quorate.raft.changes import REMOVED, VOTER, Change
 from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import WITNESS_DISKS, Host
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_sim.world.rng import RandomSource
@@ -41,7 +42,9 @@ class Replacement(FaultSource):
             return False
         known = self._checker.configurations()
         others = [other for other in self._hosts if other is not host and not other.disk.is_damaged]
-        return bool(known[0].cluster) and suffices(known, others)
+        if Exemption.BOOTSTRAP.covers(not known[0].cluster):
+            return False
+        return not Exemption.LAST_MAJORITY.covers(not suffices(known, others))
 
     def begin(self, host: Host, comes_back: bool) -> None:
         """Replace a machine that cannot start. With `comes_back`, it first returns with a new disk and its old id."""
@@ -99,16 +102,14 @@ class Replacement(FaultSource):
 
         If not, its next disk must be of the same kind (assumption 7).
         """
-        return all(
-            host.id in membership.incarnations
-            for membership in self._checker.configurations()
-            if host.id in membership.members
-        )
+        known = [membership for membership in self._checker.configurations() if host.id in membership.members]
+        return not Exemption.UNBOUND_DISK.covers(any(host.id not in membership.incarnations for membership in known))
 
     def _may_bootstrap(self, host: Host) -> bool:
         """Whether a wiped host may start with `join=False` (assumption 3). `tests/lives` goes beyond that."""
         empty = [other for other in self._hosts if other is host or not (other.joins or other.disk.cluster)]
-        return not host.joins and 2 * len(empty) <= len(self._checker.memberships.all[0].voters)
+        are_majority = 2 * len(empty) > len(self._checker.memberships.all[0].voters)
+        return not host.joins and not Exemption.HIDDEN_CLUSTER.covers(are_majority)
 
     def _look(self, host: Host) -> None:
         leader = self._cluster.leader()

@@ -21,6 +21,7 @@ from quorate.transport_sim.faults.tracker import Tracker
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host, Reply
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.rng import RandomSource
@@ -161,7 +162,7 @@ class Service(Environment, ExitStack):
         self.expect("H9", lambda: [reason for each in self.workloads if (reason := each.why_not_done())])
         for workload in self.workloads:
             workload.check()
-        if not self.plan.may_split:
+        if not Exemption.SPLIT_CLUSTER.covers(self.plan.may_split):
             self._check_recovery()
         for workload in self.workloads:
             workload.epilogue()
@@ -210,7 +211,7 @@ class Service(Environment, ExitStack):
     def settle(self) -> None:
         """Heal the faults, and run until every workload has recovered. Clusters that may split promise no recovery."""
         self.pairing.wait_out()
-        if not self.plan.may_split:
+        if not Exemption.SPLIT_CLUSTER.covers(self.plan.may_split):
             self.heal()
             self.expect("H11", lambda: [reason for each in self.workloads if (reason := each.why_unsettled())])
 
@@ -227,7 +228,7 @@ class Service(Environment, ExitStack):
             workload.begin(worker)
 
     def _excuses(self, worker: Worker, error: BaseException) -> bool:
-        return any(workload.excuses(worker, error) for workload in self.workloads)
+        return Exemption.REFUSED_RELEASE.covers(any(workload.excuses(worker, error) for workload in self.workloads))
 
     def _on_failure(self, id: str, error: Exception) -> None:
         if not (isinstance(error, StateDiffers) or isinstance(error.__cause__, UnreadableField)):

@@ -20,6 +20,7 @@ from quorate.runtime.member import MemberRuntime
 from quorate.runtime.settings import Settings
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -529,7 +530,9 @@ class _WatchedLauncher:
             began_s = service.now_s()
             await self._launcher.shut_down(runtime, timeout_s)
             has_timed_out = 1000 * (service.now_s() - began_s) >= STOP_TIMEOUT_MS
-            if runtime.failure is None and not (has_timed_out and self._worker.thaws_s > began_s):
+            if runtime.failure is None and not Exemption.FROZEN_PROCESS.covers(
+                has_timed_out and self._worker.thaws_s > began_s
+            ):
                 self._worker.site.clean_runs.add(self._worker.site.host.starts)
 
     def release(self, runtime: MemberRuntime) -> None:

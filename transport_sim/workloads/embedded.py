@@ -21,6 +21,7 @@ from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.faults.replacement import Replacement
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import Machine
 from quorate.transport_zmq.errors import WrongMachine
@@ -121,7 +122,8 @@ class Program:
         # The least that a local read may return. Entries that were never synced are exempt (contract D6).
         self._seen = 0
         if previous is not None and previous._incarnation == self._incarnation:
-            self._seen = 0 if self.settings.config.may_lose_acknowledged else previous._seen
+            may_forget = Exemption.UNSYNCED_ENTRY.covers(self.settings.config.may_lose_acknowledged)
+            self._seen = 0 if may_forget else previous._seen
         self._read_at = -1  # the index of the last local read that succeeded
 
     @property

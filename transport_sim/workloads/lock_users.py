@@ -16,6 +16,7 @@ from quorate.raft.machines.session_commands import StoreBytes, plain
 from quorate.recipes import AsyncSemaphore
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import addressed
 from quorate.transport_sim.world.rng import RandomSource
@@ -63,7 +64,7 @@ class LockUsers:
         self._ttl_s = rng.pick((0.5, 1.0))
         self._permits = rng.pick((1, 1, 2))
         self._operator_pause_us = rng.pick((0, 300_000, 300_000, 1_000_000))  # 0: there is no operator
-        self._trusts_clocks = not clocks_jump and cluster.setting.drift_ppm <= MAX_DRIFT_PPM
+        self._trusts_clocks = not Exemption.WILD_CLOCK.covers(clocks_jump or cluster.setting.drift_ppm > MAX_DRIFT_PPM)
         self._holds: list[_Hold] = []
         self._highest_token = 0
         self._applied = 0

@@ -20,6 +20,7 @@ from quorate.transport_sim.histories.recorder import Pending, Recorder
 from quorate.transport_sim.histories.search import Search
 from quorate.transport_sim.histories.validation import COUNTER, REGISTER
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.rng import RandomSource
 
 from . import malformed, queue_requests
@@ -328,7 +329,7 @@ def judge(operations: Sequence[Operation], model: str, allowance_s: float) -> in
         try:
             outcome = search.run()
         except OutOfBudget:
-            undecided += 1
+            undecided += Exemption.UNDECIDED_HISTORY.covers()
             continue
         if outcome.order is None:
             assert outcome.stuck_at is not None

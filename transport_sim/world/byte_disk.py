@@ -34,6 +34,7 @@ from quorate.raft.storage.store import Store
 from .checker_state import InvariantError
 from .disk import DiskSpeed, SimDisk
 from .disk_worker import DiskWorker, Job
+from .exemptions import Exemption
 from .faulty_disk import FaultyDisk
 from .rng import RandomSource
 from .scheduler import Scheduler
@@ -83,7 +84,9 @@ class ByteDisk(SimDisk):
         min_segment_bytes: int = 0,
     ) -> None:
         self._owner = owner
-        self._segment_bytes = max(rng.fork(" segments").pick(SEGMENT_BYTES), min_segment_bytes)
+        self._segment_bytes = rng.fork(" segments").pick(SEGMENT_BYTES)
+        if Exemption.SMALL_SEGMENT.covers(self._segment_bytes < min_segment_bytes):
+            self._segment_bytes = min_segment_bytes
         self._trial_rng = rng.fork(" supposed")
         self._shapes: Counter[tuple[object, ...]] = Counter()
         self._worker = DiskWorker(scheduler, self._lasts_us, self._carry_out, self._break)
@@ -370,7 +373,7 @@ def simulate_crash(files: FaultyDisk, operation: tuple[Any, ...], rng: RandomSou
 def _fill(files: FaultyDisk, rng: RandomSource) -> None:
     """Leave a disk as if it had been full for a while, provided that the log has the space that it then keeps back."""
     end, size, _ = files.storage.recover(files).end
-    if size - end >= size // 4:
+    if not Exemption.FULL_AT_START.covers(size - end < size // 4):
         files.capacity = rng.pick((0, files.used))
         if SPARE in files.names():
             files.delete(SPARE)

@@ -35,6 +35,7 @@ from .application import Application
 from .checker_state import InvariantError
 from .cluster_setting import REAL, Setting
 from .disk import DamagedStorage, SimDisk
+from .exemptions import Exemption
 from .machine import Machine, Query, SnapshotError, SnapshotMachine, failing_snapshot
 from .membership import Membership
 from .network import Network
@@ -677,7 +678,7 @@ class Host:
             self.clock.ahead_us = lasts_us
         setting = self._world.setting
         probability = setting.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
-        if setting.boards or not rng.strikes("failing-snapshot", probability):  # a failure stops a board
+        if Exemption.BOARD.covers(setting.boards) or not rng.strikes("failing-snapshot", probability):
             return content
         if rng.happens(0.5):
             raise SnapshotError
