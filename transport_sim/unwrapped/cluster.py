@@ -17,7 +17,7 @@ from quorate.raft.machines.session_commands import MACHINE
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.members.machine_versions import MachineNote
 from quorate.raft.membership import Configuration
-from quorate.raft.messages import Heartbeat, HeartbeatEcho, Message, TimeoutNow
+from quorate.raft.messages import Heartbeat, HeartbeatEcho, Message, PreVoteRequest, TimeoutNow
 from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.delays import DiskSpeed
@@ -43,6 +43,7 @@ class UnwrappedHost:
         can_add: whether that Quorate can add a machine to a store.
         may_stop: the error with which it is right to stop, if any.
         error: why it has stopped.
+        has_asked: set whenever a `PreVoteRequest` of it arrives.
     """
 
     release: type[Any]
@@ -53,6 +54,7 @@ class UnwrappedHost:
         self.can_add = True
         self.may_stop: type[Exception] | None = None
         self.error: Exception | None = None
+        self.has_asked = False
         self.actor: SimActor | None = None
         self.is_witness = id in cluster.first.witnesses
         self._cluster = cluster
@@ -232,6 +234,7 @@ class UnwrappedCluster:
         now_us = self.scheduler.now_us
         if not isinstance(message, Heartbeat | HeartbeatEcho):
             self.active_us = now_us
+            self.hosts[message.sender].has_asked |= type(message) is PreVoteRequest
         if type(message) is MachineNote and not message.asks and self._faults and self.rng.happens(0.3):
             self._stall(self.hosts[receiver])
         if type(message) is not TimeoutNow or now_us > self._stalled_us:

@@ -23,6 +23,10 @@ class Visits(Machine):
     def fail(self) -> None:
         raise ValueError("a bug")
 
+    @command
+    def quirk(self) -> bool:
+        return hasattr(self._inside, "has_quirk")  # depends on the host, and changes nothing
+
     @query
     def count(self) -> int:
         return self.total
@@ -34,6 +38,17 @@ class LaterVisits(Visits):
     name = "Visits"
     oldest = 2
     version = 3
+
+
+class Migrating(Visits):
+    """Cannot migrate every state."""
+
+    name = "Visits"
+    version = 2
+
+    def migrate(self, before: int) -> None:
+        if self.total % 2:
+            raise ValueError("the total is odd")
 
 
 class Misnamed(Visits):

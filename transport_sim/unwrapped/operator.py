@@ -8,11 +8,12 @@ from typing import Any
 
 from quorate.actors.machine import with_sessions
 from quorate.raft.changes import REMOVED, VOTER, Change
-from quorate.raft.driver.requests import ChangeMembership, TransferLeadership
+from quorate.raft.driver.requests import ChangeMembership, Propose, TransferLeadership
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import InvalidConfig, MachineDiffers, ProgramTooOld, StateDiffers
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.machine_version import take_header
+from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.snapshot_reader import Reader
 from quorate.raft.members.recovery import found_new_cluster_and_lose_what_others_held
@@ -96,14 +97,23 @@ class Operator:
 
     def replace_disk(self, host: UnwrappedHost) -> None:
         """Restart a member on an empty disk with its first command, and make it a member again."""
+        cluster = self.cluster
         self.story.append(f"{host} loses its disk")
         host.kill()
         host.disk.format()
         host.notes.replace(b"")
         host.restart()
-        self.cluster.run(self.rng.pick((0.1, 4)))
-        if host.node.vote is not None:
-            raise InvariantError("M12", f"{host} votes, although it has lost its disk")
+        if self.rng.happens(0.6):  # until it has given up asking whether there is a cluster
+            cluster.network.partition([host.id], cluster.hosts.keys() - {host.id})
+            cluster.run(5)
+            cluster.network.heal()
+        cluster.expect("P1", "no leader is elected", cluster.leader)
+        cluster.run(3)
+        if host.node.vote is not None or host.node.role.name != "follower":
+            raise InvariantError("M12", f"{host} votes or campaigns, although it has lost its disk")
+        if not host.node.log.last_index:
+            host.has_asked = False
+            cluster.expect("M12", f"{host} does not ask again whether it is a member", lambda: host.has_asked)
         self._change(Change(host.id, REMOVED))
         self._change(Change(host.id, VOTER, incarnation=host.disk.incarnation))
         self.settle()
@@ -164,12 +174,14 @@ class Operator:
 
     # Each of these ends a story.
 
-    def corrupt(self) -> None:
-        """Corrupt a follower. A start or a failed command must expose that, after which it heals or stops."""
+    def corrupt(self, victim: UnwrappedHost | None = None) -> None:
+        """Corrupt a replica. A start or a failed command must expose that, after which it heals or stops."""
         cluster = self.cluster
         cluster.calm_down()
         self.settle()
-        victim, other = self.rng.shuffle([host for host in cluster.replicas if host is not cluster.leader()])
+        followers = self.rng.shuffle([host for host in cluster.replicas if host is not cluster.leader()])
+        victim = victim or followers[0]
+        other = next(host for host in followers if host is not victim)
         is_typed = isinstance(victim.machine, Visits) and not victim.sessions.is_store_only
         self.story.append(f"{victim} is corrupted")
         victim.may_stop = None if is_typed else StateDiffers
@@ -187,6 +199,16 @@ class Operator:
 
         cluster.expect("M16", f"{victim} neither heals nor stops", is_over, DETECTION_TIMEOUTS)
         self.settle()
+
+    def corrupt_outvoted(self) -> None:
+        """A leader whose result has differed is cleared once the states turn out to agree, so it may heal later."""
+        self.fall_quiet()
+        leader, _ = self.client.ask(partial(Propose, plain(encoded("quirk"))))
+        self.story.append(f"{leader} returns another result")
+        leader.machine._inside.has_quirk = True
+        self.client.propose(plain(encoded("quirk")))
+        self.fall_quiet()
+        self.corrupt(leader)
 
     def recover(self) -> None:
         """Make a cluster of one survivor, as programs for the first release do. Another member joins it empty."""

@@ -17,9 +17,10 @@ from quorate.transport_sim.world.rng import RandomSource
 
 from .client import encoded
 from .cluster import WAIT_TIMEOUTS, UnwrappedCluster, UnwrappedHost, names_machine
-from .machines import ADD, LaterVisits, Misnamed, Namesake, Subclass, Unnamed, Visits, tally
+from .machines import ADD, LaterVisits, Migrating, Misnamed, Namesake, Subclass, Unnamed, Visits, tally
 from .operator import Operator
 
+LOG_ENTRIES = 12  # between two snapshots
 EARLIER_LEVEL = 6  # of the last release that could not add a machine
 
 
@@ -159,7 +160,25 @@ class Stories(Operator):
     def _keep_log(self) -> None:
         self.cluster.config = self.cluster.config.replaced(snapshot_entries=10_000)
 
-    # Versions of an untyped machine
+    # Versions
+
+    def migrate_late(self) -> None:
+        """Write data that breaks `migrate` in the middle of a deploy. The version must wait until it is corrected."""
+        cluster = self.cluster
+        self.client.forms = [StoreBytes]
+        self.bootstrap(Visits)
+        *others, last = self.rng.shuffle(cluster.replicas)
+        for host in others:
+            self.deploy(Migrating, [host])
+        cluster.expect("T5", "the code does not switch", lambda: last.sessions.typed.release.is_foreign)
+        self.client.visit()
+        self.deploy(Migrating, [last])
+        self.settle()
+        cluster.run(2)
+        if self.client.visit() != Visits.version:
+            raise InvariantError("T4", "the version rises, although migrate fails")
+        self._expect_version(self.client.visit, Migrating.version)
+        self.corrupt_outvoted()
 
     def raise_versions(self, release: type[Any], level: int = LATEST, odd: type[Any] | None = None) -> None:
         """Upgrade the machine to version 3, and try the releases that do not fit at each version."""
@@ -167,17 +186,13 @@ class Stories(Operator):
         version = getattr(release, "version", 1)
         if version > 1:
             self.cluster.calm_down()  # a leader that cannot log the version at once begins with the oldest
+        if level < MACHINE_LEVEL:
+            self.cluster.config = self.cluster.config.replaced(snapshot_entries=LOG_ENTRIES, snapshot_tail_entries=1)
         self.bootstrap(release, level, odd)
         if odd is None and client.add() != version:
             raise InvariantError("M15", f"a new cluster does not begin at version {version}")
         if level < MACHINE_LEVEL:
-            for _ in range(3):
-                client.add()
-            self.settle()
-            if version > 1:
-                self.deploy_mistake(tally(1, 1))
-            elif all(host.disk.snapshots for host in self.cluster.replicas):
-                self.deploy_mistake(tally(2, 2))
+            self._keep_version(release)
             self.upgrade_quorate()
         self._expect_version(client.add, version)
         self._await_agreement()
@@ -186,6 +201,19 @@ class Stories(Operator):
         for old in range(version, 3):
             self._raise_version(old)
         self._end(client.add)
+
+    def _keep_version(self, release: type[Any]) -> None:
+        """Before members can agree on a version, the first stays in force, whether the log or a snapshot has it."""
+        replicas = self.cluster.replicas
+        for _ in range(2):
+            if release.version > 1:
+                self.deploy_mistake(tally(1, 1))
+            self.deploy(tally(1, 3), replicas)
+            if any(self.client.add() != release.version for _ in range(LOG_ENTRIES)):
+                raise InvariantError("M15", f"the version changes below feature level {MACHINE_LEVEL}")
+            self.cluster.expect("N1", "no snapshot is taken", lambda: all(host.disk.snapshots for host in replicas))
+        self.deploy_mistake(tally(3, 3))
+        self.deploy(release, replicas)
 
     def _await_agreement(self) -> None:
         replicas = self.cluster.replicas
@@ -258,6 +286,7 @@ ROTATION: tuple[tuple[int, Callable[[Stories], None]], ...] = (
     (1, partial(Stories.add_below_level, level=EARLIER_LEVEL)),
     (2, partial(Stories.roll_out, obstacle=LaterVisits)),
     (2, partial(Stories.raise_versions, release=tally(2, 2))),
+    (3, Stories.migrate_late),
 )
 PERIOD = 2  # every other seed has a story
 
