@@ -11,6 +11,7 @@ from quorate import Simulation
 from quorate.transport_sim.replay.users_runs import shrink
 from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
+from tests.deploys.drills import Canaries, Drill, Heals, Outages, Stalls
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
@@ -38,6 +39,10 @@ WORKLOADS = {
         Queues,
         Deploys,
         Releases,
+        Canaries,
+        Stalls,
+        Outages,
+        Heals,
         Lives,
         Replicas,
     )
@@ -53,6 +58,8 @@ def simulation(seed, *workloads):
         return Simulation(seed, 1, seconds=1, workloads=workloads)
     if Replicas in workloads:
         return Simulation(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
+    if issubclass(workloads[0], Drill):
+        return Simulation(seed, 3, seconds=0.1, workloads=workloads)
     if Releases in workloads:
         return Simulation(
             seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads

@@ -19,6 +19,7 @@ from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED, POWER_LOSS, RELOA
 from tests.deploys.history import History, Report
 from tests.deploys.onlooker import Onlooker
 from tests.deploys.shop import EDITS, Release
+from tests.deploys.signals import Signals
 from tests.deploys.troubles import Troubles
 
 STOPS = (CLEAN, KILLED, POWER_LOSS, RELOADED)
@@ -67,6 +68,7 @@ class Releases(Workload):
         self._history = History(first)
         self._onlooker = Onlooker(service, self._history, self._replicas, self._releases, self._calls)
         self._troubles = Troubles(service, self._onlooker.note_jump)
+        self._signals = Signals(service, self._history, self._replicas)
         self._trouble_share = 0.0
         self._is_gentle = len(service.plan.workloads) == 1  # until the first fault or outage, no call may fail
         self._restarts_s = {}  # by site without a worker: when its supervisor starts one
@@ -105,6 +107,7 @@ class Releases(Workload):
         self._onlooker.after_batch(site)
         if self._onlooker.steps > steps and not self.service.is_ending:
             self.service.scheduler.next(self._start_calls)  # a fence is too brief to meet a call by chance
+        self._signals.after_batch(site)
         self._troubles.after_batch(site)
 
     # Callers
@@ -373,11 +376,11 @@ class Releases(Workload):
         self._current = release
         service.release = release.machine
 
-    def _corrupt(self):
+    def _corrupt(self, host=None):
         """Change one replica's state behind its back. It must return to that of the majority, without stopping."""
         self.service.settle()
         self._has_corrupted = True
-        host = self._rng.pick(self._replicas).host
+        host = host or self._rng.pick(self._replicas).host
         self.service.log(f"the state of {host.id} is corrupted")
         host.machine.inner.junk = 1
         host.machine.captures.note_corruption()
@@ -464,6 +467,7 @@ class Releases(Workload):
         return [f"{site.host.id} is provisional" for site in self._replicas if site.host.machine.is_provisional]
 
     def check(self):
+        self._signals.check()
         states = []
         for site in self._replicas:
             shop = site.host.machine.inner

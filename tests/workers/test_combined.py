@@ -39,7 +39,8 @@ def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_depl
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(2))
 def test_all_workloads_together(seed):
-    apart = "releases", "visitors", "replicas", "apps", "untyped"  # each needs the machine or the hosts to itself
+    # Each of these needs the machine or the hosts to itself.
+    apart = "releases", "canaries", "stalls", "heals", "outages", "visitors", "replicas", "apps", "untyped"
     workloads = [each for name, each in WORKLOADS.items() if name not in apart]
     Simulation(seed, 3, seconds=3, workloads=workloads).run().check()
 
