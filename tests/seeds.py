@@ -1,25 +1,37 @@
 """The runs that sweeps, mutants and the reach report share. A seed alone determines each of them."""
 
 from quorate import Simulation
+from quorate.transport_sim.world.rng import RandomSource
 from tests.workloads import WORKLOADS, simulation
 
 CLUSTER_SECONDS = 6
 CLUSTER_PERIOD = 5  # every fifth mixed run is a cluster run
 
+PROGRAMS = "calls increments jobs leases schedules queues guests"
+APPS_PERIOD = 8  # `apps` rotates five drills by itself, so it needs five of any 40 seeds
+COMPANION_SHARE = 0.1  # of the runs that may have a companion
+
+# The workloads that lead a run, and the companions that its seed may add. Any 40 consecutive seeds have every row.
 MIXES = (
-    "workers calls jobs leases",
-    "releases",
-    "workers schedules",
-    "lives",
-    "workers queues",
-    "deploys",
-    "visitors calls jobs leases",
-    "workers releases",
-    "workers guests increments",
-    "replicas calls",
-    "workers calls schedules queues",
-    "releases",
-    "workers calls jobs leases schedules queues deploys lives",
+    ("workers calls jobs leases", f"{PROGRAMS} deploys lives"),
+    ("releases", ""),  # only alone does it have witnesses, learners and calm rollouts
+    ("workers schedules", f"{PROGRAMS} deploys lives"),
+    ("lives", ""),  # only alone may it form several clusters
+    ("workers queues", f"{PROGRAMS} releases"),
+    ("canaries", ""),
+    ("visitors calls jobs leases", PROGRAMS),
+    ("workers releases", PROGRAMS),
+    ("workers guests increments", f"{PROGRAMS} deploys lives"),
+    ("replicas", "calls guests"),
+    ("deploys", ""),  # only alone does it upgrade Quorate, and diverge
+    ("workers calls schedules", f"{PROGRAMS} releases"),
+    ("stalls", ""),
+    ("workers untyped calls jobs guests", "leases"),
+    ("outages", ""),
+    ("workers deploys lives", PROGRAMS),
+    ("heals", ""),
+    ("workers apps increments", ""),
+    ("releases", PROGRAMS),
 )
 
 
@@ -30,7 +42,11 @@ def cluster(seed):
 
 def service(seed):
     """Return a run of embedded members in worker processes, with one of the mixes of workloads."""
-    return simulation(seed, *[WORKLOADS[name] for name in MIXES[seed % len(MIXES)].split()])
+    apps, offset = divmod(seed, APPS_PERIOD)
+    leaders, companions = MIXES[(seed - apps - 1) % len(MIXES)] if offset else ("workers apps", "")
+    rng = RandomSource(seed).fork("companions")
+    names = leaders.split() + [name for name in companions.split() if rng.happens(COMPANION_SHARE)]
+    return simulation(seed, *[WORKLOADS[name] for name in dict.fromkeys(names)])
 
 
 def mixed(seed):
