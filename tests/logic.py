@@ -30,6 +30,10 @@ def files(patterns=CORE + MEMBER):
     return sorted({path.relative_to(ROOT).as_posix() for pattern in patterns for path in ROOT.glob(pattern)})
 
 
+def source(file):
+    return (ROOT / file).read_text(encoding="utf-8")
+
+
 def family_of(file):
     """Return the name of the runs that must catch a bug in this file; see `seeds.py`."""
     return "service" if file in files(MEMBER + CORE_OF_SERVICES) else "cluster"

@@ -88,7 +88,7 @@ def _described(seed, violation):
 
 
 def survey(edits, family, seeds):
-    """Return for each seed: its number of events, the seed, its CPU time, the probes that it hits, and its failure."""
+    """Run every seed with sources that have probes, and return what each run has cost and reached."""
     hit = set()
     builtins.__probe__ = hit.add
     sys.meta_path.insert(0, EditedModules(edited(edits)))
@@ -99,8 +99,16 @@ def survey(edits, family, seeds):
         hit.clear()
         began_s = time.process_time()
         result = _simulation(seed, family).run()
-        seconds = time.process_time() - began_s
-        runs.append((result.events, seed, seconds, sorted(hit | at_import), _described(seed, result.violation)))
+        run = {
+            "family": family,
+            "seed": seed,
+            "events": result.events,
+            "seconds": time.process_time() - began_s,
+            "probes": sorted(hit | at_import),
+            "pairs": list(result.pairs),
+            "failure": _described(seed, result.violation),
+        }
+        runs.append(run)
     return runs
 
 
@@ -112,7 +120,7 @@ def first_failure(edits, family, limits):
             if violation := _violation(seed, timeout_s, family):
                 return _described(seed, violation)
         except (Exception, EndlessError) as error:
-            return f"seed {seed}, {type(error).__name__}: {error}"
+            return f"seed {seed}, S9: the run cannot start or does not end: {error!r}"
     return ""
 
 

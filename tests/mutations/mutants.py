@@ -59,12 +59,8 @@ class Mutant:
             self.first = outcome
 
 
-def _source(file):
-    return (logic.ROOT / file).read_text(encoding="utf-8")
-
-
 def _changes(file):
-    return sites(ast.parse(_source(file))) if (logic.ROOT / file).exists() else {}
+    return sites(ast.parse(logic.source(file))) if (logic.ROOT / file).exists() else {}
 
 
 def draw(seed, count):
@@ -81,13 +77,13 @@ def survey(mutants, family, seeds):
     edits = []
     for file in {each.file for each in mutants}:
         names = {each.number: each.change for each in mutants if each.file == file}
-        edits.append((file, _source(file), probed(_source(file), names)))
+        edits.append((file, logic.source(file), probed(logic.source(file), names)))
     reaching = {each.number: [] for each in mutants}
-    for _, seed, seconds, numbers, failure in sorted(ask_hunter("survey", edits, family, list(seeds))):
-        if failure:
+    for run in sorted(ask_hunter("survey", edits, family, list(seeds)), key=lambda run: run["events"]):
+        if failure := run["failure"]:
             sys.exit(f"A {family} run fails without a mutant, so fix that first: {failure}")
-        for number in numbers:
-            reaching[number].append((seed, ENDLESS_FACTOR * seconds + ENDLESS_MARGIN_S))
+        for number in run["probes"]:
+            reaching[number].append((run["seed"], ENDLESS_FACTOR * run["seconds"] + ENDLESS_MARGIN_S))
     return reaching
 
 
@@ -95,7 +91,7 @@ def hunt(mutant, limits):
     """Return how the first of these seeds fails, or why none does."""
     if not limits:
         return UNREACHED
-    source = _source(mutant.file)
+    source = logic.source(mutant.file)
     edits = [(mutant.file, source, mutated(source, mutant.change))]
     return ask_hunter("first_failure", edits, logic.family_of(mutant.file), limits) or SURVIVES
 

@@ -79,14 +79,18 @@ def probed(source, names):
     return ast.unparse(tree)
 
 
+def probe(number, code):
+    """Return an expression or a list of statements that first calls the probe."""
+    call = ast.parse(f"__probe__({number})").body[0]
+    return [call, *code] if isinstance(code, list) else ast.BoolOp(ast.Or(), [call.value, code])
+
+
 class _Prober(ast.NodeTransformer):
     def __init__(self, trigger, number):
         self._trigger = trigger
-        self._probe = ast.parse(f"__probe__({number})").body[0]
+        self._number = number
 
     def visit(self, node):
         if node is not self._trigger:
             return self.generic_visit(node)
-        if isinstance(node, ast.stmt):
-            return [self._probe, node]
-        return ast.BoolOp(ast.Or(), [self._probe.value, node])
+        return probe(self._number, [node] if isinstance(node, ast.stmt) else node)

@@ -65,6 +65,7 @@ def steps(seed, count):
         _exploration("explore", "--max-states 5000000"),
         _exploration("explore-election", f"{ONE_ELECTION} --max-states 5000000"),
         _exploration("explore-diverged", f"{ONE_ELECTION} --max-commands 0 --past-terms 1"),
+        Step("reach", 35, "tests.reach"),  # keeps its own progress
         Step("mixed", count // SEEDS_PER_MINUTE + 1, f"tests.sweep mixed {seed} {count}", resumes=True),
         Step("extreme", 50, f"tests.sweep extreme {seed} 1000", resumes=True),
         *_hunts(seed),

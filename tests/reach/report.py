@@ -1,0 +1,151 @@
+"""Report which pairs, and which branches of the core and the member's logic, 40 and 1,000 seeds reach.
+
+    python -m tests.reach
+
+Each seed has a cluster run and a service run. The report goes to build/reach/report.md. An interrupted command resumes
+if the source is unchanged. It fails if a seed does, or if unreached.toml does not explain a branch that none reaches.
+"""
+
+import argparse
+import ast
+import hashlib
+import json
+import os
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache, partial
+from itertools import product
+from pathlib import Path
+
+from quorate.transport_sim.faults.states import FAULTS, STATES
+from tests import logic
+from tests.mutations.run import PACKAGES, ask_hunter
+from tests.reach.branches import branches, probed
+
+FEW = 40
+MANY = 1000
+BATCH = 40  # runs in one process
+OUTPUT = logic.ROOT / "build" / "reach"
+EXPLANATIONS = Path(__file__).with_name("unreached.toml")
+
+
+@cache
+def all_branches():
+    """Return every branch, by its file and name."""
+    trees = {file: ast.parse(logic.source(file)) for file in logic.files()}
+    return {(file, name): branch for file, tree in trees.items() for name, branch in branches(tree).items()}
+
+
+def explanations():
+    """Return why no seed reaches a branch, by its file and name."""
+    groups = tomllib.loads(EXPLANATIONS.read_text(encoding="utf-8")).get("unreached", [])
+    return {(file, name): each["reason"] for each in groups for file, names in each["in"].items() for name in names}
+
+
+class Reach:
+    """What the seeds so far have reached.
+
+    Attributes:
+        branches, pairs: the first seed that reached each.
+    """
+
+    def __init__(self):
+        self.branches = {}
+        self.pairs = {}
+        self.failures = []
+
+    def run(self, seeds, jobs):
+        keys = list(all_branches())
+        unreached = {}
+        for number, (file, name) in enumerate(keys):
+            if (file, name) not in self.branches:
+                unreached.setdefault(file, {})[number] = name
+        edits = [(file, logic.source(file), probed(logic.source(file), names)) for file, names in unreached.items()]
+        batches = product([seeds[at : at + BATCH] for at in range(0, len(seeds), BATCH)], ("cluster", "service"))
+        with ThreadPoolExecutor(jobs) as pool:
+            runs = [run for batch in pool.map(partial(_run_batch, edits), batches) for run in batch]
+        for run in sorted(runs, key=lambda run: run["seed"]):
+            for number in run["probes"]:
+                self.branches.setdefault(keys[number], run["seed"])
+            for pair in run["pairs"]:
+                self.pairs.setdefault(tuple(pair), run["seed"])
+            if run["failure"]:
+                self.failures.append(f"{run['family']} {run['failure']}")
+
+    def missed(self, count):
+        """Return the branches that the first seeds miss, except those inside another such branch."""
+        missed = {key: branch for key, branch in all_branches().items() if self.branches.get(key, count) >= count}
+        return [(file, name) for (file, name), branch in missed.items() if (file, branch.parent) not in missed]
+
+
+@cache
+def _source_digest():
+    paths = sorted(path for package in PACKAGES for path in (logic.ROOT / package).rglob("*.py"))
+    return hashlib.sha256(b"".join(path.read_bytes() for path in paths)).hexdigest()[:12]
+
+
+def _run_batch(edits, batch):
+    seeds, family = batch
+    path = OUTPUT / _source_digest() / f"{family}-{seeds.start}-{seeds.stop}.json"
+    if not path.exists():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        unfinished = path.with_suffix(".partial")
+        unfinished.write_text(json.dumps(ask_hunter("survey", edits, family, list(seeds))))
+        unfinished.replace(path)
+    return json.loads(path.read_text())
+
+
+def _table(header, rows):
+    return "\n".join(f"| {' | '.join(map(str, row))} |" for row in [header, ["---"] * len(header), *rows])
+
+
+def totals(reach, count):
+    def row(title, keys, first_seeds):
+        return title, len(keys), *(sum(first_seeds.get(key, end) < end for key in keys) for end in (FEW, count))
+
+    core = set(logic.files(logic.CORE))
+    rows = [
+        row("A fault during a state", list(product(STATES, FAULTS)), reach.pairs),
+        row("A state that begins during another", list(product(STATES, STATES)), reach.pairs),
+        row("Branches of `raft/`", [key for key in all_branches() if key[0] in core], reach.branches),
+        row("Branches of the member", [key for key in all_branches() if key[0] not in core], reach.branches),
+    ]
+    return _table(["", "All", f"{FEW} seeds", f"{count:,} seeds"], rows)
+
+
+def report(reach, count):
+    def matrix(columns):
+        rows = [[state, *(reach.pairs.get((state, column), "") for column in columns)] for state in STATES]
+        return _table(["During", *columns], rows)
+
+    def branch_list(notes):
+        return "\n".join(f"- {key[0]}:{all_branches()[key].line} `{key[1]}`: {note}" for key, note in notes.items())
+
+    reasons = explanations()
+    never = {key: reasons.get(key, "**unexplained**") for key in reach.missed(count)}
+    late = {key: f"seed {reach.branches[key]}" for key in reach.missed(FEW) if key in reach.branches}
+    sections = {
+        "Totals": totals(reach, count),
+        "The first seed with a fault during a state": matrix(FAULTS),
+        "The first seed with a state that begins during another": matrix(STATES),
+        f"Branches that take more than {FEW} seeds": branch_list(late),
+        "Branches that no seed reaches": branch_list(never),
+    }
+    return "\n".join(f"## {title}\n\n{text}\n" for title, text in sections.items())
+
+
+def main(arguments=None):
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seeds", type=int, default=MANY, help=f"how many seeds to run (default {MANY})")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="how many processes to run at once")
+    options = parser.parse_args(arguments)
+    if options.seeds < FEW:
+        parser.error(f"--seeds must be at least {FEW}")
+    reach = Reach()
+    reach.run(range(FEW), options.jobs)
+    reach.run(range(FEW, options.seeds), options.jobs)
+    (OUTPUT / "report.md").write_text(report(reach, options.seeds), encoding="utf-8")
+    unexplained = reach.missed(options.seeds) - explanations().keys()
+    print(totals(reach, options.seeds), *reach.failures, sep="\n")
+    print(f"Unexplained branches: {len(unexplained)}. The report is in {OUTPUT / 'report.md'}.")
+    return 1 if reach.failures or (unexplained and options.seeds >= MANY) else 0
