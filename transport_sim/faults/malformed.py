@@ -11,9 +11,12 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership
 
+from .impossible import deliver_impossible
+
 
 def deliver_malformed(host_of: Callable[[str], Host], seen: set[object], receiver: str, message: Message) -> None:
-    """Precede the first message of each kind with its malformed copies."""
+    """Precede the first message of each kind with its malformed and impossible copies."""
+    deliver_impossible(host_of(receiver), seen, message)
     kind = message.entries[-1].kind if type(message) is Append and message.entries else type(message)
     if kind not in seen and host_of(receiver).actor is not None:
         node = host_of(receiver).node

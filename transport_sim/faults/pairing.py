@@ -15,7 +15,6 @@ from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.rng import RandomSource
 
 from .blows import SLOW_TO_PROVOKE, Action, Aim, prolong
-from .source import FaultSource
 from .states import FAULTS, STATES, Work
 from .tracker import Moment, Tracker
 
@@ -33,7 +32,7 @@ TIMEOUTS = (0.2, 0.6, 1.5, 3)  # how long a fault or a prolonged state lasts, at
 _PLACES = {name: place for place, name in enumerate(STATES)}
 
 
-class Pairing(FaultSource):
+class Pairing:
     """Strikes as states begin, while it is armed.
 
     Args:
@@ -44,7 +43,9 @@ class Pairing(FaultSource):
     def __init__(
         self, cluster: Cluster, tracker: Tracker, kinds: Collection[str], is_allowed: Callable[[], bool] = lambda: True
     ) -> None:
-        super().__init__(cluster, cluster.rng.fork("pairs"))
+        self._cluster = cluster
+        self._scheduler = cluster.scheduler
+        self._rng = cluster.rng  # until it is armed
         self._tracker = tracker
         self._kinds = kinds
         self._is_allowed = is_allowed
@@ -130,7 +131,7 @@ class Pairing(FaultSource):
         states = self._rarest(name, STATES)[:PROVOKED]
         partners = faults if faults and (not states or rng.happens(FAULT_SHARE)) else states
         timeouts = max(TIMEOUTS) if SLOW_TO_PROVOKE.intersection(partners) else rng.pick(TIMEOUTS)
-        lasts_us = int(timeouts * self._timeout_us * (1 + rng.unit()) / 2)
+        lasts_us = int(timeouts * self._cluster.timeout_us * (1 + rng.unit()) / 2)
         self._strikes_left -= 1
         self._struck_us = now_us
         self._calm_us = max(self._calm_us, now_us + lasts_us)
@@ -147,7 +148,7 @@ class Pairing(FaultSource):
                 self._actions[partner](aim)
 
     def _counterpart(self, moment: Moment, rng: RandomSource) -> Host:
-        others = [host for host in self._hosts if host is not moment.host and host.actor is not None]
+        others = [host for host in self._cluster.hosts if host is not moment.host and host.actor is not None]
         named = [host for host in others if host.id == moment.counterpart]
         return rng.pick(named or others or [moment.host])
 
@@ -159,5 +160,7 @@ class Pairing(FaultSource):
         partners = [each for each in among if each in self._actions and each != name]
         if not partners:
             return []
-        first = (self._rng.seed // FAVOURED_PERIOD + self._rng.seed % FAVOURED_PERIOD + _PLACES[name]) % len(partners)
+        # Each lap skips one place, so that no period of the seeds stays in step with this one.
+        laps, offset = divmod(self._rng.seed + _PLACES[name], len(partners))
+        first = (laps + offset) % len(partners)
         return sorted(partners[first:] + partners[:first], key=partial(self._meetings, name))
