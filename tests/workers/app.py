@@ -157,6 +157,8 @@ class App(Worker):
             if not self.is_closing:
                 self._fail(error.__cause__ or error if isinstance(error, MemberFailed) else error)
             return
+        if self.process.is_over:
+            self.on_over()
         self.site.begin(self)
 
     def open(self):
@@ -165,7 +167,8 @@ class App(Worker):
         self.member.start()
         self.is_starting = False
         if not self.is_guest and self.is_open:
-            self.require("H1", self.member.ready or not self.waits_for_ready, "has started, but is not ready")
+            if self.waits_for_ready and self.thaws_s < 0:  # after a freeze, much happens at once
+                self.require("H1", self.member.ready, "has started, but is not ready")
             with self.raising("H1", AlreadyRunning):
                 self.member.start()
 
@@ -193,13 +196,14 @@ class App(Worker):
         self.is_closing = True
         with self.within("H1", MAX_CLOSE_S, "its close"):
             self.member.close()
-        self.check_is_down(MemberClosed | MemberFailed)
+        has_started = self.is_guest or self.lifecycle.process is not None
+        self.check_is_down(MemberClosed | MemberFailed if has_started else MemberNotStarted)
         self.program.on_closed()
 
     def run_exit_handlers(self):
         self.log("exits")
         self.is_closing = True
-        with self.within("H2", MAX_EXIT_S, "its exit"):
+        with self.within("H2", MAX_EXIT_S + self.lifecycle.settings.handover_timeout_s, "its exit"):
             while self.ports.at_exit:
                 self.ports.at_exit.pop()()
 

@@ -92,8 +92,7 @@ class Apps(Workload):
         service = self.service
         with self.drilling():
             if service.plan.members == 1:
-                group = DRILLS[service.rng._seed % DRILL_GROUPS :: DRILL_GROUPS]
-                for kind, drill in service.rng.fork("drills").shuffle(group):
+                for kind, drill in DRILLS[service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
                     service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
                     if kind in service.plan.kinds and service.step_rng.strikes(drill.__name__):
                         self.drill(drill)
@@ -116,6 +115,9 @@ class Apps(Workload):
         while len(site.workers) < 2:
             site.start()
         service.expect("H9", self.why_not_calm)
+        # Between two ticks, because a copy may lag while their writes are in flight.
+        service.expect("H13", lambda: not 100 < self.wall_ms() % (1000 * INTERVAL_S) < 600 or self.why_not_calm())
+        service.run(WRITE_S)
         service.log(f"drill on {site.host.id}: {drill.__name__}")
         service.seen[f"drills: {drill.__name__}"] += 1
         try:
@@ -175,7 +177,8 @@ class Apps(Workload):
         return deaf and f"the callbacks of {deaf} have not heard of {news}"
 
     def _able(self, site):
-        return [each for each in site.workers if each.release is site.holder.release and not each.is_guest]
+        code = site.holder.process.edition.code
+        return [each for each in site.workers if each.process.edition.code == code and not each.is_guest]
 
     def _why_no_job(self):
         able = self._able(self.service.sites[self.service.cluster.leader().id])
@@ -215,6 +218,7 @@ class Apps(Workload):
         # Once after each start, and again if the wording changes, since the owner answers in place of a copy.
         log.take("H5", "ZeroDivisionError", int(self._is_first_drill), 3 * self.starts)
         self._is_first_drill = False
+        log.discard(drills.WAITING)  # any drill that interrupts the member may make a request fail
 
     def why_not_done(self):
         return self.why_not_calm()

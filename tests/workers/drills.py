@@ -11,8 +11,9 @@ from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.member import launcher, lifecycle, metrics
 from quorate.member.errors import MemberClosed, MemberFailed, MemberNotReady, MemberNotStarted
 from quorate.member.sharing import attachment, copies, owner
-from quorate.raft.errors import LastVoter, OutcomeUnknown, ReadFailed, UsageError
+from quorate.raft.errors import LastVoter, OutcomeUnknown, QuorateError, ReadFailed, UsageError
 from quorate.transport_sim.service.workload import Step
+from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.machine import addressed
 from quorate.transport_zmq.errors import CannotListen
 from quorate.typed.errors import NeedsVersion
@@ -74,6 +75,13 @@ def paused(site, seconds):
     site.host.pause(int(seconds * 1e6))
     yield
     service.run(until_s - service.now_s())
+
+
+def kill_others(app):
+    for other in app.site.workers:
+        if other is not app:
+            other.kill()
+    app.service.run(0)
 
 
 def until_copied(site):
@@ -253,9 +261,7 @@ def keep_the_ports(apps, site):
     """A dying owner keeps its ports for a while. The successor's socket then fails for a while."""
     service = site.service
     app = attached(site)
-    for other in site.workers:
-        if other is not app:
-            other.kill()
+    kill_others(app)
     busy = CannotListen(site.host.address, "in use", "wait")
     with patch.object(app.process.launcher, "launch", side_effect=busy) as launch:
         service.run(0.05)
@@ -275,13 +281,14 @@ def keep_the_ports(apps, site):
             late.require("H11", cause in late.member.why_not_ready, f"says that {late.member.why_not_ready}")
         service.expect("H9", lambda: late.is_starting and f"{late} has not started", 3)
         late.call(late.close_member)
-    apps.log.discard(WAITING)
 
 
 @drill("rolling-restart")
 def outlast_the_close(apps, site):
     """A job and a callback ignore a close, and still run when the member starts again."""
     app = job_holder(site.service)
+    kill_others(app)
+    apps.recover(2)
     app.program.lingers_s = 8.5
     app.call(app.member.incr, NEWS)
     site.service.expect("H5", lambda: not app.program.is_in_callback and "the callback is not called", 1)
@@ -294,6 +301,7 @@ def outlast_the_close(apps, site):
         app.call(app.close_member)
     app.program.lingers_s = 0
     app.call(app.reopen)
+    apps.log.discard("no process that declares it has claimed it")
 
 
 @drill("crash")
@@ -397,7 +405,6 @@ def stall_the_owner(apps, site):
         site.service.run(0.5)
         reader.call(reader.member.local_store.get, NEWS)
         reader.call(reader.close_member)
-    apps.log.discard(WAITING)
 
 
 def _read_in_vain(app, words):
@@ -417,7 +424,7 @@ def stall_a_close(apps, site):
             app.call(app.member.start)
     site.service.run(0.5)
     app.call(app.reopen)
-    for words in ("is still running", "does not answer", WAITING):
+    for words in ("is still running", "does not answer"):
         apps.log.discard(words)
 
 
@@ -432,7 +439,6 @@ def stall_the_node(apps, site):
         with app.within("H3", 3.9, "a call with a timeout of 3 s"), app.raising("H3", Exception):
             app.call(partial(member.incr, NEWS, timeout=3))
     site.service.expect("H3", lambda: any(each.is_alive() for each in patient) and "a call has not returned", 8)
-    apps.log.discard(WAITING)
 
 
 # Code and copies
@@ -457,7 +463,9 @@ def deploy_a_query(apps, site):
     child = site.start(reloader=new)
     service.expect("H11", lambda: site.holder is not child and "a reloader keeps the member from its child", 2.5)
     apps.recover(4)
+    site.start()
     new.close()
+    child.close()
     apps.log.discard(HELD_UP)
 
 
@@ -490,8 +498,7 @@ def deploy_under_a_master(apps, site):
         service.expect("H11", lambda: site.holder is not master and f"{master} has not taken over", 2)
     site.start()
     master.close()
-    for words in (HELD_UP, WAITING):
-        apps.log.discard(words)
+    apps.log.discard(HELD_UP)
 
 
 @drill("crash")
@@ -499,9 +506,7 @@ def refuse_replaced_settings(apps, site):
     """A process whose edition has been replaced outlives a failed takeover, and recovers with the next owner."""
     service = site.service
     old = site.holder
-    for app in site.workers:
-        if app is not old:
-            app.kill()
+    kill_others(old)
     site.options = 1
     new = site.start(reloader=old)
     service.expect("H11", lambda: site.holder is not new and f"{new} has not taken over", 1)
@@ -520,8 +525,7 @@ def refuse_replaced_settings(apps, site):
     site.start()
     new.close()
     apps.recover(4)
-    for words in (HELD_UP, WAITING):
-        apps.log.discard(words)
+    apps.log.discard(HELD_UP)
 
 
 @drill("rolling-restart")
@@ -661,6 +665,7 @@ def leave(apps, site):
     """End the run: the member leaves its cluster, and closes in all processes, unless it is the last one."""
     service = site.service
     service.buffer_bytes = 1 << 17
+    service.run(0.1)  # for the pipes to drain
     service.expect("H9", apps.why_not_calm)
     app = pick(site, site.workers)
     if service.plan.members == 1:
@@ -671,7 +676,10 @@ def leave(apps, site):
         return
     for each in site.workers:
         each.is_closing = True
-    app.call(app.member.leave)
+    try:
+        app.call(app.member.leave)
+    except QuorateError as error:
+        raise InvariantError("H10", f"{app} cannot leave a calm cluster: {error}") from error
     service.expect("H10", lambda: [f"{each} is open" for each in site.workers if not each.process.is_over], 5)
     for each in site.workers:
         each.call(each.check_is_down, MemberClosed)

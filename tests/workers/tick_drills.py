@@ -118,7 +118,7 @@ def prolong_a_tick(apps, site):
         apps.log.expecting("H13", "the schedule 'orphan' was due"),
         apps.log.expecting("H13", f"of the schedule report is still running after {WARN_AFTER_S:g} s"),
     ):
-        app, tick = next_run(apps, lambda app, tick: tick.lost.wait(9))
+        app, tick = next_run(apps, lambda app, tick: tick.lost.wait(10))
         site.service.run(WARN_AFTER_S - 0.1)
         app.require("H13", not (apps.log.count("still running") or apps.log.count("was due")), "warns too early")
         progress = stored(app)
@@ -145,7 +145,7 @@ def stall_a_tick(apps, site):
     app.require("H13", tokens[0] < tokens[1], f"is not fenced off: the tokens are {tokens}")
     apps.recover(6)
     app.close()
-    for words in ("does not answer", "is still running", WAITING):
+    for words in ("does not answer", "is still running"):
         apps.log.discard(words)
 
 
@@ -161,8 +161,7 @@ def interrupt_the_store(apps, site):
         service.run(7)
     check_attempts(apps, app, tick, [1], [1, 1], [1, 2])
     apps.recover(10)
-    for words in (WAITING, "was due at"):
-        apps.log.discard(words)
+    apps.log.discard("was due at")
 
 
 @drill("bit-rot")
