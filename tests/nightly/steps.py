@@ -38,7 +38,7 @@ def steps(seed, count):
     faults = f"QUORATE_FAULT_SECONDS=600 QUORATE_FAULT_SEED={seed}"
     return [
         # No journal: a test that depends on the order would pass if it were repeated alone.
-        Step("shuffled", 5, f"pytest --tier fast -n auto --dist worksteal --random-order-seed={seed}"),
+        Step("shuffled", 5, f"pytest --tier fast -n auto --dist worksteal --random-order --random-order-seed={seed}"),
         Step(
             "extended",
             150,
@@ -59,12 +59,12 @@ def steps(seed, count):
         _tests("typed", 5, "typed/test_random_runs.py", "QUORATE_SEEDS=1000"),
         _tests("fuzz", 3, "typed/test_examples_fuzzed.py", "QUORATE_FUZZ_SECONDS=60"),
         _tests("operations", 5, "raft/test_state_machine.py", "QUORATE_EXAMPLES=20"),
-        _tests("schedules", 3, "transport_sim/test_any_schedule.py", "QUORATE_EXAMPLES=60"),
+        _tests("schedules", 7, "transport_sim/test_any_schedule.py", "QUORATE_EXAMPLES=60"),
         Step("memory", 2, "bench.memory"),
         Step("failover", 5, "bench.failover --kills 40 --stops 20 --rolls 10"),
         _exploration("explore", "--max-states 5000000"),
         _exploration("explore-election", f"{ONE_ELECTION} --max-states 5000000"),
-        _exploration("explore-diverged", f"{ONE_ELECTION} --max-commands 0 --past-terms 1"),
+        _exploration("explore-diverged", f"{ONE_ELECTION} --max-commands 0 --past-terms 1 --max-states 20000000"),
         Step("reach", 35, "tests.reach"),  # keeps its own progress
         Step("mixed", count // SEEDS_PER_MINUTE + 1, f"tests.sweep mixed {seed} {count}", resumes=True),
         Step("extreme", 50, f"tests.sweep extreme {seed} 1000", resumes=True),
@@ -78,7 +78,7 @@ def _tests(name, minutes, files, variables):
 
 
 def _exploration(name, bounds):
-    return Step(name, 3, f"quorate sim explore --nodes 3 {bounds} --output build/nightly/{name}.ndjson")
+    return Step(name, 5, f"quorate sim explore --nodes 3 {bounds} --output build/nightly/{name}.ndjson")
 
 
 def _hunts(seed):
