@@ -98,7 +98,8 @@ def _step(operation: Operation, state: Callable[[Any], State]) -> Step:
         return Step(operation, _is(ABSENT), SET, ABSENT, excluded=True)
     if op == DELETE:
         return Step(operation, _is(ABSENT), KEEP)
-    assert op == CAS
+    if op != CAS:
+        raise ValueError(f"unknown operation {op!r}")
     if result is False:
         return Step(operation, _is(state(operation.expected)), KEEP, excluded=True)
     return Step(operation, _is(state(operation.expected)), SET, state(operation.value))
