@@ -22,8 +22,6 @@ MEMBER = (
     "quorate/member/ticks/*.py",
     "quorate/typed/releases/*.py",
 )
-# The parts of the core that serve only the programs of a service.
-CORE_OF_SERVICES = ("raft/driver/shared_snapshots.py",)
 
 
 def files(patterns=CORE + MEMBER):
@@ -36,4 +34,4 @@ def source(file):
 
 def family_of(file):
     """Return the name of the runs that must catch a bug in this file; see `seeds.py`."""
-    return "service" if file in files(MEMBER + CORE_OF_SERVICES) else "cluster"
+    return "service" if file in files(MEMBER) else "cluster"

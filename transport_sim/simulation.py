@@ -22,6 +22,7 @@ from quorate.transport_sim.bursts.rotation import run_bursts
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.checks.session_tables import SessionTables
+from quorate.transport_sim.faults.backups import Backups
 from quorate.transport_sim.faults.blows import ClusterBlows
 from quorate.transport_sim.faults.fault_profile import draw_climate, draw_profile, focus_of
 from quorate.transport_sim.faults.idle_period import IdlePeriods
@@ -61,6 +62,7 @@ from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 from .aftermath import Aftermath
 from .cluster import Cluster
 from .deploys import Deploys, draw_typed
+from .drills.rotation import drill_of, run_drill
 from .epilogue import Epilogue, diverge
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
@@ -316,6 +318,7 @@ class Simulation:
             elif profile.focus and not (is_typed or profile.usurper) and root.fork("final").happens(FINAL):
                 self._lasting.begin_finally(int(seconds * 1_000_000))
         self.deploys = Deploys(cluster, self._injector) if is_typed else None
+        self._backups = None if user_test else Backups(cluster)
         if application.waits_for_schema:
             Remedy(cluster)
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
@@ -577,6 +580,8 @@ class Simulation:
             aftermath.check()
         if not self._user_test and self._kinds == KINDS:
             run_bursts(self.seed, self._seconds)
+            if drill := drill_of(self.seed):
+                run_drill(drill, self.seed)
         if self._hash_seeds is not None and self._lost is None:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)
 
@@ -657,7 +662,7 @@ class Simulation:
         if self.embedded is not None:
             self.embedded.is_stopped = True
         sources = self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys
-        for source in (*sources, *self._upgrades):
+        for source in (*sources, self._backups, *self._upgrades):
             if source is not None:
                 source.stop()
         self._fall_silent(False)

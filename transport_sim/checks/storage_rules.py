@@ -43,10 +43,12 @@ class StorageRules:
         self._fetches_stored = self._fetches_completed = 0
         self._waiting_since_ms: int | None = None
         self._was_allowed = False
+        self._was_provisional = False
         host.disk.on_saving = self._note_saving
 
     def _note_saving(self) -> None:
         self._was_allowed = self._is_allowed()  # a later entry of the batch may make the state provisional
+        self._was_provisional = self._host.machine.gave_provisional  # a copy may get such a state later in the batch
 
     def reported(self, message: object) -> None:
         """Check a node that has handled one of `REPORTS`."""
@@ -130,6 +132,7 @@ class StorageRules:
         if self._scheduler.failure is not self._failure:
             self._failed(self._scheduler.failure)
         elif self._host.disk.snapshots_begun != self._begun and self._host.disk.saving_index == self._applied:
+            self._require(self._may_drop or not self._was_provisional, "T5", "saves a provisional state")
             self._begun += 1
         elif self._scheduler.is_busy and (is_outdated or not has_moved_on):
             return
@@ -157,7 +160,8 @@ class StorageRules:
         self._require(is_free, "N8", "begins a snapshot during another one, or during its backoff")
         is_allowed = self._is_allowed() if self._host.disk.snapshots_begun == self._begun else self._was_allowed
         self._require(is_allowed, "T5", "takes a snapshot with a class that may yet be refused")
-        self._require(not self._host.machine.gave_provisional, "T5", "saves a provisional state")
+        is_saved = self._host.disk.snapshots_begun != self._begun
+        self._require(not (is_saved and self._was_provisional), "T5", "saves a provisional state")
         is_requested = self._covered < node.snapshots.goal
         self._require(multiple or is_requested, "N1", "takes a snapshot before the threshold")
         if is_requested or multiple >= MAX_THRESHOLDS or self._scheduler.is_last:

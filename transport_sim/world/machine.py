@@ -402,9 +402,8 @@ class SnapshotMachine(Machine):
         return chain(self._head(), chunks)
 
     def _head(self) -> list[bytes]:
-        lines = b"".join([command + b"\n" for command in self.commands])
         padding = ord(self._owner[-1]) % 3 if self._owner and self.inner is None else 0
-        head = [bytes([padding] * (1 + padding)), len(lines).to_bytes(_LENGTH_BYTES, "big"), lines]
+        head = [bytes([padding] * (1 + padding)), *command_list(self.commands)]
         return head if self.inner is None else head + self._moments_as_bytes()
 
     def restore(self, chunks: Iterable[bytes]) -> None:
@@ -473,6 +472,12 @@ class SnapshotMachine(Machine):
             return b"".join(chunks)
         except TypeError as error:
             raise self._broken(f"returns a snapshot that is not an iterable of bytes: {error}") from error
+
+
+def command_list(commands: Sequence[bytes]) -> list[bytes]:
+    """Return the chunks in which a snapshot holds these commands."""
+    lines = b"\n".join([*commands, b""])
+    return [len(lines).to_bytes(_LENGTH_BYTES, "big"), lines]
 
 
 def _in_pieces(contents: bytes) -> Iterator[bytes]:

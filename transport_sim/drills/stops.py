@@ -1,0 +1,175 @@
+"""Drills in which a typed machine falls idle, stops, or runs another release (contract T5)."""
+
+from functools import partial
+from typing import Any
+
+from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.requests import LINEARIZABLE, Backup, Read
+from quorate.raft.errors import NotLeader, ReadFailed
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.members.state_transfer import StateChunk
+from quorate.raft.messages import Append, AppendAccepted
+from quorate.transport_sim.world.machine import Query
+
+from .drill import HEARTBEAT_MS, PROMPT_MS, TIMEOUT_MS, Call, Drill
+from .journal import Revised, encoded
+from .server import Server
+
+# The figures of the contract.
+IDLE_MS = 500
+IDLE_INTERVAL_MS = 5000
+COMMIT_WAIT_MS = 300
+
+POLL_MS = 2
+FETCH_MS = 6 * TIMEOUT_MS
+
+
+def idle_machine(drill: Drill) -> None:
+    """Write in spells. A snapshot follows each, unless the last one is recent or the disk is full."""
+    drill.start()
+    server = drill.leader
+    host = server.host
+    drill.run(IDLE_INTERVAL_MS + TIMEOUT_MS)
+    saved_ms = -IDLE_INTERVAL_MS
+    for is_full in False, *drill.rng.shuffle([False, True]):
+        saves = len(server.saves)
+        for _ in range(3):
+            drill.run(drill.rng.between(IDLE_MS // 2, IDLE_MS - PROMPT_MS))
+            drill.write()
+        due_ms = max(drill.now_ms + IDLE_MS, saved_ms + IDLE_INTERVAL_MS)
+        if is_full:
+            host.disk.space.fill()
+            due_ms += TIMEOUT_MS
+            drill.cluster.scheduler.at(1000 * due_ms, host.disk.make_space)
+        drill.run(due_ms + PROMPT_MS - drill.now_ms)
+        delays_ms = [save.at_ms - due_ms for save in server.saves[saves:]]
+        drill.require(len(delays_ms) == 1 and delays_ms[0] >= -1, "T5", f"idle snapshots are off by {delays_ms} ms")
+        saved_ms = server.saves[-1].at_ms
+    drill.run(IDLE_INTERVAL_MS)
+    drill.rest()
+    drill.require(server.saves[-1].at_ms == saved_ms, "T5", "an unchanged machine is saved again")
+    host.failing_snapshots = 1.0
+    host.snapshot_us = 1000 * HEARTBEAT_MS
+    drill.write()
+    drill.rest()
+    drill.rest()
+    _stop(drill, server, HEARTBEAT_MS + PROMPT_MS)  # it does not wait for a snapshot that fails
+
+
+def clean_stops(drill: Drill) -> None:
+    """Begin to stop members amid writes, and call each stop off."""
+    drill.start()
+    for stop in drill.rng.shuffle([_stop_follower, _stop_leader]):
+        stop(drill)
+        for host in drill.cluster.hosts:
+            host.cancel_stop()
+        drill.propose()
+        drill.run(POLL_MS)
+        drill.expect(drill.is_level, "T5", "catching up after a stop was called off", 3 * TIMEOUT_MS)
+    leader = drill.leader
+    drill.isolate(leader)
+    calls = [drill.propose() for _ in range(50)]
+    drill.run(1)
+    _stop(drill, leader, COMMIT_WAIT_MS + PROMPT_MS)
+    drill.answered(calls, "C2", "failing the commands of a leader without a quorum", 3 * TIMEOUT_MS)
+
+
+def _stop_follower(drill: Drill) -> None:
+    """Stop a follower that learns of its last commit only from appends that it declines, and then change the leader."""
+    server, successor = drill.rng.shuffle(drill.followers)
+    node = server.host.node
+    network = drill.cluster.network
+    hold = network.hold([(each.host.id, drill.leader.host.id) for each in drill.followers], (AppendAccepted,))
+    drill.propose()
+    drill.run(POLL_MS)
+    stored = node.log.last_index
+    drill.require(server.host.take_last_snapshot(), "T5", "a member stops without waiting for a commit")
+    declined = drill.propose()
+    drill.run(POLL_MS)
+    network.release(hold)
+    drill.succeeded([declined], "T5", "a write beside a stopping member")
+    drill.write()
+    _stop(drill, server, PROMPT_MS)
+    drill.require(server.host.snapshot_index >= stored, "T5", f"the last snapshot lacks entry {stored}")
+
+    sent = len(server.sent)
+    _transfer(drill, successor)
+    drill.run(TIMEOUT_MS)
+    drill.require(node.log.last_index == stored, "T5", "a member stores commands after its last snapshot")
+    drill.require(len(server.sent) - sent < 50, "O3", "a stopping member and its leader keep each other busy")
+    junk: Any = "junk"
+    server.actor.on_receive(Append(successor.host.id, node.term, junk, 0, 0, junk))
+    server.host.tell(Tick())
+    drill.run(0)
+
+
+def _stop_leader(drill: Drill) -> None:
+    server = drill.leader
+    pending = drill.propose()
+    drill.run(0)
+    stored = server.host.node.log.last_index
+    _stop(drill, server, PROMPT_MS)
+    drill.succeeded([pending], "T5", "a command from before the stop")
+    drill.refused([drill.propose()], NotLeader, "T5", "a command during a stop")
+    for each in drill.servers:
+        _stop(drill, each, PROMPT_MS)
+        drill.require(each.host.snapshot_index >= stored, "T5", f"the last snapshot lacks entry {stored}")
+    _transfer(drill, drill.rng.pick(drill.followers))
+    node = drill.leader.host.node
+    drill.expect(lambda: node.log.term_at(node.log.commit_index) == node.term, "T5", "a new leader's first commit")
+
+
+def _transfer(drill: Drill, target: Server) -> None:
+    call = Call(drill)
+    drill.leader.host.transfer(target.host.id, call)
+    drill.succeeded([call], "L3", "a transfer during a stop")
+
+
+def _stop(drill: Drill, server: Server, within_ms: int) -> None:
+    until_ms = drill.now_ms + within_ms
+    while server.host.take_last_snapshot():
+        drill.require(drill.now_ms < until_ms, "T5", f"the stop of {server.host.id} takes more than {within_ms} ms")
+        drill.run(POLL_MS)
+
+
+def other_release(drill: Drill) -> None:
+    """Read from a follower whose code is not in force. It fetches the state for what only it can answer."""
+    drill.start()
+    server = drill.rng.pick(drill.followers)
+    host = server.host
+    host.crash(loses_power=False)
+    host.release = Revised
+    drill.start()
+
+    own = Query(encoded("size"))
+
+    def read(query: Query | None) -> list[Call]:
+        batched = Call(drill)
+        host.read(LINEARIZABLE, batched, query)
+        return [batched, drill.ask(server, Read, query, LINEARIZABLE)]
+
+    outbox = drill.leader.host.node.outbox
+    unsent: list[int] = []
+    drill.leader.host.propose(plain(drill.command()), lambda error, result: unsent.append(len(outbox.messages)))
+    drill.expect(lambda: bool(unsent), "O3", "a write")
+    drill.require(unsent == [0], "T5", "the leader answers before it has sent the checksum of the result")
+    drill.refused([*read(None), drill.ask(server, Backup)], ReadFailed, "T5", "a read of a provisional state")
+    for host.restoring_us in drill.rng.shuffle([0, 1000 * PROMPT_MS]):
+        drill.write()
+        calls = read(own)
+        drill.succeeded(calls, "T5", "a query of a new release", 2 * TIMEOUT_MS)
+        expected = drill.leader.host.machine.read(Query(encoded("length")))
+        drill.require(all(call.result == expected for call in calls), "T5", "a query sees a provisional state")
+
+    network = drill.cluster.network
+    for end in partial(drill.run, FETCH_MS), host.hand_over_code, host.crash:
+        host.cancel_stop()
+        hold = network.hold([(each.id, host.id) for each in drill.cluster.hosts], (StateChunk,))
+        drill.write()
+        calls = read(own)
+        drill.run(PROMPT_MS)
+        drill.require(not any(call.is_answered for call in calls), "T5", "a query does not wait for the state")
+        end()
+        drill.refused(calls, ReadFailed, "T5", "a query whose state does not arrive")
+        network.release(hold)
+        drill.run(2 * TIMEOUT_MS if host.actor else 0)
