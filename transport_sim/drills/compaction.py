@@ -4,8 +4,12 @@ from itertools import pairwise
 
 from quorate.raft.changes import LEARNER, Change
 from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.requests import Backup
+from quorate.raft.events.observer import TransferBegun
 from quorate.raft.machines.session_commands import COMPARE
+from quorate.raft.messages import TimeoutNow
 from quorate.transport_sim.checks.storage_rules import AMORTIZED_THRESHOLDS, MAX_THRESHOLDS
+from quorate.transport_sim.faults.backups import SnapshotReader
 
 from .drill import PROMPT_MS, TIMEOUT_MS, Call, Drill
 
@@ -65,6 +69,35 @@ def requested_snapshots(drill: Drill) -> None:
             within_ms,
         )
     _check_apart(drill, [server.saves[-1].at_ms for server in drill.servers], stall_ms)
+    drill.run(2 * stall_ms)
+    drill.write()
+    drill.run(PROMPT_MS)
+    reader = SnapshotReader(drill.cluster, hosts[-1], drill.rng)
+    reader.copy(hosts[-1].node.log.applied_index)
+    drill.expect(lambda: reader.is_done, "N12", "a copy, which has no slot to wait for,", stall_ms + PROMPT_MS)
+
+
+def irreplaceable_leader(drill: Drill) -> None:
+    """Ask a leader for long snapshots while its transfers fail, and then while a follower is down."""
+    drill.start()
+    server = drill.leader
+    host = server.host
+    host.snapshot_us = 1000 * TIMEOUT_MS // 3
+
+    def count_transfers() -> int:
+        drill.write()
+        server.events.clear()
+        goal = host.node.snapshots.goal = host.node.log.applied_index
+        drill.expect(lambda: host.snapshot_index >= goal, "N9", "the leader's snapshot", 5 * TIMEOUT_MS)
+        return sum(type(event) is TransferBegun for event in server.events)
+
+    count_transfers()  # the first shows how long they take
+    drill.cluster.network.hold([(host.id, each.host.id) for each in drill.followers], (TimeoutNow,))
+    for _ in range(2):
+        drill.require(count_transfers() == 1, "N9", "the leader does not try one transfer before its snapshot")
+    drill.rng.pick(drill.followers).host.crash()
+    drill.run(TIMEOUT_MS)
+    drill.require(not count_transfers(), "N9", "a leader that the quorum needs hands over before its snapshot")
 
 
 def _check_apart(drill: Drill, starts_ms: list[int], stall_ms: int) -> None:
@@ -139,3 +172,18 @@ def compared_state(drill: Drill, is_shared: bool) -> None:
     for server in drill.servers:
         saved = [save.entry for save in server.saves if save.entry >= first]
         drill.require(saved == (compared if is_shared else []), "N12", f"comparing {compared} saves {saved}")
+    if is_shared:
+        _back_up_between_comparisons(drill)
+
+
+def _back_up_between_comparisons(drill: Drill) -> None:
+    """A comparison's snapshot serves backups until the next write. On a slow disk, comparisons outpace snapshots."""
+    server = drill.leader
+    for server.save_ms in (0,) * 4 + (TIMEOUT_MS,) * 7:
+        covered = server.host.snapshot_index
+        drill.write()
+        drill.run(PROMPT_MS)
+        if server.host.snapshot_index > covered:
+            captures = server.captures
+            drill.succeeded([drill.ask(server, Backup)], "N12", "a backup")
+            drill.require(server.captures == captures, "N12", "a backup does not use the snapshot of a comparison")

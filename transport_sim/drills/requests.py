@@ -67,6 +67,20 @@ def mixed_requests(drill: Drill) -> None:
     _yield(drill)
 
 
+def narrow_windows(drill: Drill) -> None:
+    """Write beside a slower follower. No commit needs its acknowledgements, but its next entry or a transfer does."""
+    drill.start()
+    slower = drill.rng.pick(drill.followers).host
+    slower.disk.speed = DiskSpeed(least_us=4000, usual_us=0)
+    log = drill.leader.host.node.log
+    drill.succeeded([drill.propose() for _ in range(4)], "O3", "a write")
+    drill.expect(lambda: slower.node.log.durable_index == log.last_index, "O3", "replication to a slower follower")
+    drill.write()
+    transfer = Call(drill)
+    drill.leader.host.transfer(slower.id, transfer)
+    drill.succeeded([transfer], "L3", "a transfer to a slower follower")
+
+
 def _fail() -> None:
     raise LookupError("a mistake in the query")
 

@@ -17,12 +17,14 @@ PERIOD = 40  # the seeds beyond the list have no drill
 
 _TYPED = {"machine": Journal}
 _COMPARED = {"nodes": 2, "machine": Journal, "snapshot_chunk_bytes": 64}  # by which even this state is large
+_NARROW = {"nodes": 3, "window_messages": 1, "max_append_entries": 1, "commit_delay_ms": 200}
 _STALLING = {"nodes": 3, "snapshot_entries": 4}
 _AMORTIZED = {"snapshot_growth_percent": 50}  # as with the default thresholds
 _EXPLICIT = {"snapshot_growth_percent": 0}
 
 DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "mixed requests": (requests.mixed_requests, {"nodes": 3, "machine": requests.Timer, "max_pending_reads": 8}),
+    "narrow windows": (requests.narrow_windows, _NARROW),
     "shared snapshots": (sharing.share, {}),
     "a large backup": (sharing.share_large, {}),
     "sliced backups": (sharing.share_slices, _TYPED),
@@ -33,6 +35,7 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "long snapshots": (partial(compaction.long_snapshots, has_learner=False), _STALLING),
     "long snapshots and a learner": (partial(compaction.long_snapshots, has_learner=True), _STALLING),
     "requested snapshots": (compaction.requested_snapshots, {"nodes": 2}),
+    "an irreplaceable leader": (compaction.irreplaceable_leader, {"nodes": 3}),
     "staggered snapshots": (compaction.staggered_snapshots, {"nodes": 2, "snapshot_entries": 10} | _AMORTIZED),
     "a growing state": (compaction.growing_state, {"snapshot_bytes": 4000} | _AMORTIZED),
     "comparisons": (partial(compaction.compared_state, is_shared=True), _COMPARED),

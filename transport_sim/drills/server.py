@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import chain
 from operator import attrgetter
@@ -39,6 +40,7 @@ class Server:
 
     Attributes:
         call_ms: how long the machine takes for a command or a query.
+        save_ms: how much longer than usual it takes to store a snapshot.
         chunk_ms: how long it takes to read a chunk of a stored snapshot.
         ballast: further chunks that the node finds as it verifies one, which stand for a large state.
         is_damaged: whether stored snapshots turn out to be unreadable at their end.
@@ -51,6 +53,7 @@ class Server:
     def __init__(self, cluster: Cluster, host: Host) -> None:
         self.host = host
         self.call_ms = 0
+        self.save_ms = 0
         self.chunk_ms = 0
         self.ballast: list[bytes] = []
         self.is_damaged = False
@@ -173,7 +176,11 @@ class Server:
         now_ms = self._cluster.scheduler.now_us // 1000
         since_led_ms = 0 if self.host.node.leading else now_ms - self._led_ms
         self.saves.append(Save(now_ms, snapshot.index, self.applying_ms, since_led_ms))
-        self.host.disk.save_snapshot(snapshot, chunks)
+        disk = self.host.disk
+        speed = disk.speed
+        disk.speed = replace(speed, least_us=speed.least_us + 1000 * self.save_ms)
+        disk.save_snapshot(snapshot, chunks)
+        disk.speed = speed
 
     def read_snapshot(self, snapshot: Snapshot) -> StoredContent:
         content: Any = self.host.disk.read_snapshot(snapshot)

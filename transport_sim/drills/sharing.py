@@ -8,6 +8,7 @@ from .drill import PROMPT_MS, Drill
 CONDITIONS = ("healthy", "restarted", "damaged", "full")
 LARGE_MIB = 20
 VERIFY_MS = 500
+STALLED_MS = 100_000  # by then, a copy does without a disk that stores nothing
 
 
 def share(drill: Drill) -> None:
@@ -43,14 +44,15 @@ def share(drill: Drill) -> None:
     drill.write()
     host.failing_snapshots = 1.0
     for is_backup in both * 3:
-        _serve(drill, is_backup)
+        captures, _ = _serve(drill, is_backup)
+        drill.require(captures <= 2 - is_backup, "N8", f"a capture that fails is tried {captures} times")
     host.failing_snapshots = 0.0
     _serve(drill, is_backup=False)  # during the backoff
     drill.rest()
 
 
 def share_large(drill: Drill) -> None:
-    """Ask for a state that takes several batches to verify."""
+    """Ask for a state that takes several batches to verify, then from a disk that stalls, then during a restore."""
     drill.start()
     server = drill.leader
     server.ballast = [bytes(1 << 20)] * LARGE_MIB
@@ -63,6 +65,21 @@ def share_large(drill: Drill) -> None:
     server.chunk_ms = VERIFY_MS // 10
     work = _serve(drill, is_backup=True, within_ms=VERIFY_MS * 3 // 2)
     drill.require(work == (1, 0), "N12", "a backup waits for a slow disk")
+    server.chunk_ms = 0
+    server.save_ms = 2 * STALLED_MS
+    drill.run(VERIFY_MS)
+    drill.write()
+    batches = server.batches
+    _serve(drill, is_backup=False, within_ms=STALLED_MS)
+    drill.require(server.batches - batches < STALLED_MS // PROMPT_MS, "O3", "a copy polls for the stored snapshot")
+
+    host = server.host
+    host.crash()
+    host.restoring_us = 1000 * VERIFY_MS
+    host.start()
+    reader = SnapshotReader(drill.cluster, host, drill.rng)
+    reader.copy(0)
+    drill.expect(lambda: reader.error is not None, "N7", "refusing a copy during a restore")
 
 
 def share_slices(drill: Drill) -> None:
