@@ -92,6 +92,8 @@ class Canaries(Drill):
         self._roll([canary], release, CLEAN)
         signals.expect_status(others=[canary])
         self._send_garbage(canary)
+        if not self._outcome(canary.host.transfer, None):
+            raise InvariantError("T5", f"{canary.host.id} leads, although it has other code")
         self._hand_over()
         if self._leader() is canary:
             raise InvariantError("T5", f"{canary.host.id} is handed the leadership, although it has other code")
