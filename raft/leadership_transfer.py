@@ -168,7 +168,7 @@ class Transfers:
         waits = now < node.back_off.due_ms
         if node.transfer is not None or not leader.has_committed:
             return
-        if waits and not (node.disk_space.is_full and self._asked):
+        if waits and not node.disk_space.is_full:
             return
         target = self.best(now, 0 if node.disk_space.is_full else node.configuration.priority(node.id) + 1)
         if target is None or (waits and target in self._asked):

@@ -8,6 +8,7 @@ import pytest
 from quorate.raft.messages import Append, AppendAccepted, VoteReply
 from quorate.raft.progress import Progress
 from quorate.transport_sim.checks.conditions import STEPS
+from quorate.transport_sim.faults.lasting import Lasting
 from quorate.transport_sim.faults.partitions import between
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.scenario import Scenario
@@ -294,3 +295,31 @@ def test_only_member_that_reaches_a_majority_is_elected():
         cluster.cut(*between(["n2"], ["n3"], ["n4"]))
 
         cluster.expect_leader("n5")
+
+
+@pytest.mark.contract("P1", "D2", "E12")
+def test_earlier_transfers_do_not_delay_the_handover_of_a_full_leader():
+    with Scenario(3, reserve_bytes=2000, heartbeat_interval_ms=330) as cluster:
+        cluster.elect("n2")
+        node = cluster.node("n1")
+        for _ in range(5):
+            node.back_off.attempted(node.now)
+        cluster.elect("n1")
+
+        cluster.fill_disk("n1")
+
+        cluster.run_until(lambda: cluster.leader() not in (None, "n1"))
+
+
+@pytest.mark.contract("P1")
+def test_final_period_of_a_run_lasts_until_a_stall_is_caught():
+    with pytest.raises(InvariantError, match="P1"), Scenario(3, heartbeat_interval_ms=330) as cluster:
+        cluster.elect("n1")
+        lose(cluster, lambda sender, message: isinstance(message, AppendAccepted))
+        cluster.propose()
+        lasting = Lasting(cluster._cluster, cluster._cluster.rng.fork("lasting"), lambda held: None, ["lasting"])
+        lasting.begin_finally(0)
+        cluster.run(3 * cluster.election_timeout_ms)
+        cluster.abandon()
+
+        lasting.outlast_stall()
