@@ -25,6 +25,7 @@ from quorate.raft.messages import (
 )
 from quorate.raft.ready import Write
 from quorate.transport_sim.world.checker_state import CheckerState, InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
@@ -467,7 +468,7 @@ class Checker:
 
     def _names_cluster(self, message: Message) -> bool:
         """Whether it is clear which cluster the sender is in. If not, another may replace its log (assumption 3)."""
-        return bool(message.cluster) or not self.may_bootstrap
+        return not Exemption.HIDDEN_CLUSTER.covers(self.may_bootstrap and not message.cluster)
 
     def _check_vote(self, host: Host, state: CheckerState, candidate: str, message: VoteReply) -> None:
         voted = state.disk_term == message.term and state.disk_vote == candidate

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from quorate.raft.errors import TransferFailed
 from quorate.raft.events.observer import CampaignWon, TransferBegun, TransferEnded
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import TURN_DELAY_US, Host
 
 from .contacts import ROUNDING_US
@@ -49,7 +50,7 @@ class Transfers:
 
     def begun(self, host: Host, event: TransferBegun) -> None:
         until_us = None
-        if host.program is None and not host.is_paused:
+        if not Exemption.FROZEN_PROCESS.covers(host.program is not None or host.is_paused):
             lasts_us = host.lasts_us(self._timeout_ms + host.clock.set_back_ms)
             until_us = host.clock.true_us + lasts_us + TURN_DELAY_US + ROUNDING_US
         self._begun[host.id] = Begun(event.term, event.target, host.node.now + self._timeout_ms, until_us, host.changes)

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, Backup
 from quorate.raft.messages import Append, Heartbeat, Message
 from quorate.transport_sim.cluster import Cluster
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -165,7 +166,7 @@ class ClusterBlows(Blows):
             actions["clock-jump"] = lambda aim: aim.host.jump_clock(injector.draw_jump_us(aim.rng))
         if self._profile.rot:
             actions["bit-rot"] = lambda aim: injector.wipe(aim.host)
-        if not self._cluster.hosts[0].disk.forgets:
+        if not Exemption.VOLATILE_DISK.covers(self._cluster.hosts[0].disk.forgets):
             actions["rolling-restart"] = lambda aim: injector.stop_cleanly(aim.host, aim.lasts_us)
             actions["disk-error"] = lambda aim: setattr(aim.host.disk, "fails", True)
             actions["disk-full"] = self._fill_disk

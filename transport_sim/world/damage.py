@@ -15,6 +15,7 @@ from quorate.raft.storage.errors import DamagedStorage, NewerFormat, StorageErro
 from quorate.raft.storage.files import is_ours
 
 from .closed_copy import ClosedCopy
+from .exemptions import Exemption
 from .faulty_disk import FaultyDisk
 
 _PREAMBLE_BYTES = 16  # damage to a file's version or header size shows in the checksum that follows
@@ -69,7 +70,7 @@ def damage_a_file(copy: ClosedCopy) -> None:
 def delete_segments(copy: ClosedCopy) -> None:
     """Delete the whole log, its middle or its end."""
     choices = [copy.segments, copy.segments[1:-1]]
-    if copy.intact.was_closed:  # only its marker shows where the log ended
+    if not Exemption.END_OF_LOG.covers(not copy.intact.was_closed):  # only its marker shows where the log ended
         choices.append(copy.segments[-1:])
     lost = copy.rng.pick(choices) or copy.segments
     copy.premise = f"{lost} are deleted"

@@ -661,9 +661,8 @@ class Host:
     def _restore_duration_us(self) -> int:
         if self.is_witness or self.restoring_us is not None:
             return self.restoring_us or 0
-        rng = self._restores
-        lasts_us = rng.long_tailed(1_000, self.node.config.election_timeout_ms * 1000)
-        return lasts_us if rng.strikes("slow-restore", self._world.setting.slow_restores) else 0
+        lasts_us = self._restores.long_tailed(1_000, self.node.config.election_timeout_ms * 1000)
+        return lasts_us if self._restores.strikes("slow-restore", self._world.setting.slow_restores) else 0
 
     def _snapshot(self, content: Sequence[bytes]) -> Iterable[bytes]:
         """Return a snapshot's content, possibly after a delay, or inject a failure now or partway through reading."""
