@@ -3,9 +3,7 @@
 The rules are off. They would miss a mistake that they share with the core, so these checks must do without them.
 """
 
-import inspect
-import sys
-import textwrap
+from functools import partial
 
 import pytest
 
@@ -22,6 +20,7 @@ from quorate.raft.role import Role
 from quorate.raft.snapshots import Snapshots
 from quorate.transport_sim.checks.step import Step
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.support.edits import edit_method
 from tests.support.scenario import Scenario
 
 E = 300
@@ -96,16 +95,7 @@ def plant(monkeypatch):
     """Return a function that replaces a piece of a method's source."""
     monkeypatch.setattr(Step, "require", lambda *_: None)
 
-    def plant(method, before, after):
-        source = textwrap.dedent(inspect.getsource(method))
-        assert source.count(before) == 1
-        module = sys.modules[method.__module__]
-        owner, name = method.__qualname__.split(".")
-        defined = {}
-        exec(source.replace(before, after), vars(module), defined)
-        monkeypatch.setattr(getattr(module, owner), name, defined[name])
-
-    return plant
+    return partial(edit_method, monkeypatch)
 
 
 @pytest.mark.contract("S10")

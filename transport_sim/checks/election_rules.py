@@ -31,6 +31,9 @@ class ElectionRules:
         self._transfer_term = 0  # the last term in which the node was asked to take over
         self._marked_term = 0  # the last term in which it campaigned for that reason
         self._replies: dict[str, bool] = {}  # to the current campaign
+        self._is_rejected = False  # whether a voter has rejected that
+        self._requests_ms: list[int] = []  # when its vote requests were sent
+        self._rival_term = 0  # the highest for which the node may have granted a pre-vote
         self._pre_votes: defaultdict[tuple[str, int], list[tuple[str, str] | None]] = defaultdict(list)
         self._silent = set(node.configuration.members) - {node.id}  # these two matter only before bootstrap
         self._refusing: set[str] = set()
@@ -134,6 +137,12 @@ class ElectionRules:
             objections.append(objection or ("E6", "while it may have a leader"))
         if node.outbox.hard_state_is_durable:
             step.owed[message.sender, wire.PreVoteReply] = "E5"
+        if objection is None and message.term > self._rival_term:
+            self._rival_term = message.term
+            latency_ms = min(node.log.writes.slowest_ms, self._timeout_ms)
+            if latency_ms and self._is_free() and node.outbox.hard_state_is_durable:
+                waits = node.eligibility.must_wait_until(node.now + latency_ms) is not None
+                self._require(waits, "E7", "would campaign before its rival can have stored its own vote")
 
     def on_vote_request(self, message: wire.VoteRequest) -> None:
         node, step = self._node, self._step
@@ -174,6 +183,13 @@ class ElectionRules:
             self._transfer_term = message.term
         if type(role) is Follower and role.pre_vote is not None:
             self._require(self._transfer_term >= self._step.term, "L3", "obeys without the leader's log and state")
+        if type(role) is not Follower or role.leader != message.sender:
+            return
+        if node.disk_space.is_full:
+            self._step.owed[message.sender, wire.NoRoom] = "D2"
+        elif self._step.log_end[1] >= message.last_index and node.snapshots.restoring is None:
+            has_reason = self._step.is_disk_stalled() or not node.eligibility.may_campaign
+            self._require(has_reason or role.pre_vote is not None, "L3", "does not try to take over")
 
     def on_pre_vote_reply(self, message: wire.PreVoteReply) -> None:
         node, step = self._node, self._step
@@ -196,12 +212,26 @@ class ElectionRules:
         if type(role) is not Candidate or message.term != self._step.term:
             return
         replies.setdefault(message.sender, message.granted)
+        if self._requests_ms and not message.granted:
+            self._is_rejected = True
         if node.id in role.votes:  # its own vote is durable
             can_win = self._is_elected_by(id for id in node.configuration.members if replies.get(id, True))
             has_won = self._is_elected_by(filter(replies.get, replies))
             due = "leader" if has_won else "candidate" if can_win else "follower"
             is_right = node.role.name == due and role.votes == {node.id: True, **replies}
             self._require(is_right, "E2", "miscounts the votes {}, and is {}", replies, node.role.name)
+
+    def check_candidate(self) -> None:
+        """Check that a candidate with an idle disk asks again while it may win, and gives up in the end."""
+        node = self._node
+        if not (self._requests_ms and node.other_voters):
+            return
+        if self._is_rejected:
+            limit_ms = 5 * self._timeout_ms + 3 * node.log.writes.slowest_ms
+        else:
+            limit_ms = 20 * self._timeout_ms
+            self._require(node.now - self._requests_ms[-1] <= self._timeout_ms, "E5", "does not ask for votes again")
+        self._require(node.now - self._requests_ms[0] <= limit_ms, "E4", "stays a candidate for over {} ms", limit_ms)
 
     def role_changed(self, has_term: bool) -> None:
         """Check a new role. `has_term` is whether the input, if it is a message, is one that may raise the term."""
@@ -211,6 +241,10 @@ class ElectionRules:
             self._require(node.snapshots.restoring is None, "N7", "campaigns while its state machine is being restored")
             self._require(not step.is_disk_stalled(), "D4", "campaigns while its disk is stalled")
             self._require(step.deadline is not None and node.now >= step.deadline, "E7", "campaigns before its timeout")
+            if type(step.role) is Candidate and self._requests_ms:
+                waited_ms = node.now - self._requests_ms[0]
+                least_ms = self._timeout_ms * (1 if self._is_rejected else 5)
+                self._require(waited_ms >= least_ms, "D4", "leaves its voters only {} ms to store a vote", waited_ms)
         if node.term > step.term and node.vote == node.id:
             has_quorum = self._is_elected_by(filter(self._replies.get, self._replies))
             self._require(has_quorum, "L3", "raises its term for a campaign, but reaches only {}", self._replies)
@@ -224,11 +258,15 @@ class ElectionRules:
         if type(node.role) is PreCandidate or (type(node.role) is Follower and steps_down):
             self._check_timer_restarted()
         self._replies = {}
+        self._is_rejected = False
+        self._requests_ms = []
         if type(node.role) is not Follower or node.role.leader is None:
             self.sticky_ms = 0
 
     def sent(self, receiver: str, message: wire.Message) -> None:
         if type(message) is wire.VoteRequest:
+            if message.term == self._node.term:
+                self._requests_ms.append(self._node.now)
             is_right = message.term < self._marked_term or message.transfer == (message.term == self._marked_term)
             self._require(is_right, "L3", "must mark the vote requests of a transfer, and no others: {}", message)
         elif type(message) is wire.PreVoteReply:

@@ -2,29 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-
 from quorate.raft import messages as wire
 from quorate.raft.entries import COMMAND
 from quorate.raft.leader import Leader
 from quorate.raft.membership import Configuration
 
-from .quorums import is_quorum, reached, voter_sets_of
+from .peers import Peer, Unanswered
+from .quorums import FOREVER, is_quorum, reached, voter_sets_of
 from .step import Step
-
-
-@dataclass(slots=True)
-class _Peer:
-    """What a follower has told the leader in this term. Times are by the leader's clock."""
-
-    heard_ms: int  # when `round` began
-    round: int = 0  # the newest that it has answered
-    feature_level: int = 0
-    match_index: int = 0
-    matched_round: int = 0  # the leader's round when `match_index` last rose
-    trusted_round: int = 0  # acknowledgements from before it may be of entries that were lost since
-    in_flight: list[tuple[int, int]] = field(default_factory=list)  # the last index and size of each append
-    blocked: tuple[object, int] | None = None  # since when the leader waits for a response, and with which snapshot
+from .succession_rules import SuccessionRules
 
 
 class LeaderRules:
@@ -39,20 +25,26 @@ class LeaderRules:
         self._first_index = step.log_end[1] + 1
         self._rounds_ms = [node.now] * (leader.round + 1)  # when each round began
         self._checked_round = 0
+        self._has_had_commit = False  # of this term, by the end of the last batch
         self._pause_ms = 0  # as last announced
         self._sent_timeout_now = False
         self._back_off = (node.back_off.due_ms, node.back_off.due_ms - node.now)  # its end and its length
-        self._peers: dict[str, _Peer] = {}
+        self._peers: dict[str, Peer] = {}
+        self._readers: set[str] = set()  # the followers that wait for a read index
+        self.succession = SuccessionRules(step, leader, self._peers)
         self._follow_configuration()
 
     def _follow_configuration(self) -> None:
         node = self._node
         self._configuration = node.configuration
         self._since_ms = node.now  # a new quorum gets a full timeout to respond, as after quiescence
-        self._peers = {id: self._peers.get(id) or _Peer(node.now) for id in node.configuration.members if id != node.id}
+        self._since_round = self._leader.round
+        peers = {id: self._peers.get(id) or Peer(node.now) for id in node.configuration.members if id != node.id}
+        self._peers.clear()
+        self._peers.update(peers)
 
     def _reached(self, name: str, own: int, configuration: Configuration | None = None) -> int:
-        """Return the highest value of an attribute of `_Peer` that a quorum has reached."""
+        """Return the highest value of an attribute of `Peer` that a quorum has reached."""
         values = {id: getattr(peer, name) for id, peer in self._peers.items()}
         values[self._node.id] = own
         return reached(values, configuration or self._node.configuration)
@@ -69,21 +61,41 @@ class LeaderRules:
         if type(message) is wire.HeartbeatEcho:
             self._on_heartbeat_response(peer, message)
             return
-        if type(message) is not wire.ReadRequest:
-            peer.blocked = None
+        if type(message) is wire.ReadRequest:
+            self._readers.add(message.sender)
+            return
+        progress, unanswered = self._leader.progress[message.sender], peer.unanswered
+        peer.blocked = peer.unanswered = peer.hint_index = None
         if type(message) is wire.AppendAccepted:
             if message.match_index > peer.match_index and message.round >= peer.trusted_round:
                 peer.match_index, peer.matched_round = message.match_index, round
+                peer.highest_index = max(peer.highest_index, peer.match_index)
+                if peer.may_be_full:
+                    peer.may_be_full = False
+                    self._require(not progress.no_room, "D2", "counts a disk as full that has stored more entries")
+        elif type(message) is wire.NoRoom:
+            if message.prev_index >= peer.match_index and progress.snapshot is None:
+                peer.may_be_full = True
+                is_paused = progress.no_room and not progress.may_send(self._config)
+                self._require(is_paused, "D2", "keeps sending entries to a full disk")
+            self._require(peer.may_be_full or not progress.no_room, "D2", "believes a late report of a full disk")
+        elif type(message) is wire.SnapshotReceived:
+            peer.rounds_since_restore = 0
+            if progress.snapshot is None and message.size_bytes <= message.offset:
+                is_restoring = message.size_bytes < message.offset
+                self._require(progress.says_restoring == is_restoring, "N7", "ignores the report of a restore")
         elif type(message) is wire.AppendRejected:
+            if unanswered is not None and unanswered.prev_index == message.prev_index > peer.match_index:
+                peer.hint_index = message.hint_index
             is_lost = message.prev_index <= peer.match_index and message.round > peer.matched_round
             if is_lost and self._config.may_lose_acknowledged:
                 peer.match_index, peer.trusted_round, peer.in_flight = 0, round + 1, []
             elif is_lost:
-                self._peers[message.sender] = _Peer(0)
+                self._peers[message.sender] = Peer(0, highest_index=peer.highest_index, may_be_full=peer.may_be_full)
                 is_bound = self._node.configuration.incarnations[message.sender] == message.incarnation
                 self._require(not is_bound, "D6", "keeps counting a disk that has lost acknowledged entries")
 
-    def _on_heartbeat_response(self, peer: _Peer, message: wire.HeartbeatEcho) -> None:
+    def _on_heartbeat_response(self, peer: Peer, message: wire.HeartbeatEcho) -> None:
         if message.round <= peer.round:
             return
         now, timeout_ms = self._node.now, self._config.election_timeout_ms
@@ -91,6 +103,9 @@ class LeaderRules:
         peer.heard_ms = self._rounds_ms[message.round]
         peer.feature_level = message.feature_level
         progress = self._leader.progress[message.sender]
+        if progress.restoring is not None and progress.says_restoring and now - peer.heard_ms <= timeout_ms:
+            peer.rounds_since_restore += 1
+            self._require(peer.rounds_since_restore < 5, "N7", "waits for a restore that is no longer reported")
         if progress.may_send(self._config):
             peer.blocked = None
         elif peer.blocked is None or peer.blocked[0] is not progress.snapshot:
@@ -121,13 +136,34 @@ class LeaderRules:
             joined = [peer for id, peer in self._peers.items() if id in raised.members and (id in bound or not bound)]
             is_known = is_known or all(peer.feature_level >= level for peer in joined)
             self._require(is_known, "M10", "raises the feature level to {} before every member has reported it", level)
+            self.succession.configuration_changed(self._configuration)
             self._follow_configuration()
+        elif message is None and self._has_timer_fired():
+            has_tried = node.back_off.due_ms != self._back_off[0]
+            self.succession.timer_fired(step.commit_index >= self._first_index, has_tried)
+        self.succession.step_ended()
         if node.transfer is not None and message is not None and log.last_index > step.log_end[1]:
             self._require(log.entry(log.last_index).kind != COMMAND, "L3", "accepts a proposal during a transfer")
         if node.leading is None and not isinstance(message, wire.REFUSALS):
             is_cut_off = node.now - self.heard_ms > self._config.election_timeout_ms
             has_reason = is_cut_off or step.is_disk_stalled() or node.id not in node.configuration.voters
             self._require(has_reason or step.has_replaced_state(), "E5", "steps down although a quorum responds")
+
+    def _has_timer_fired(self) -> bool:
+        """Whether this batch has certainly sent the regular heartbeats. A leader that wakes resets its timer."""
+        is_due = self._node.now >= (self._step.deadline or FOREVER)
+        return is_due and self._node.leading is not None and not self._config.quiescent_timeouts
+
+    def deposed(self) -> None:
+        """Check that a leader that a message has deposed still knows how recent its state is."""
+        node = self._node
+        if (
+            node.configuration is self._configuration
+            and self._first_index <= self._step.commit_index <= node.log.readable_index
+        ):
+            is_recent = node.now - self.heard_ms <= self._config.election_timeout_ms
+            is_known = (node.reads.current_ms or 0) >= self.heard_ms
+            self._require(is_known or not is_recent, "L5", "forgets when a quorum last responded")
 
     def _check_commit(self) -> None:
         log = self._node.log
@@ -144,6 +180,10 @@ class LeaderRules:
         interval_ms = self._pause_ms or config.heartbeat_interval_ms
         is_on_time = leader.deadline is not None and now <= leader.deadline <= self._rounds_ms[-1] + interval_ms
         self._require(is_on_time, "E5", "does not send a round of heartbeats every {} ms", interval_ms)
+        if self._readers and leader.round > self._since_round and self._has_had_commit:
+            is_asking = self._reached("round", leader.round) < leader.round
+            self._require(is_asking, "L1", "neither answers a follower's read nor asks a quorum")
+        self._has_had_commit = self._node.log.commit_index >= self._first_index
         is_new_round, self._checked_round = leader.round > self._checked_round, leader.round
         if not is_new_round and not self._configuration.outgoing:
             return  # once a round is enough, except in a joint configuration, which is brief
@@ -198,17 +238,39 @@ class LeaderRules:
         elif type(message) is wire.Append and peer is not None:
             self._check_append(receiver, peer, message)
         elif type(message) is wire.ReadReply:
+            self._readers.discard(receiver)
             self._require(message.index >= self._first_index, "L1", "confirms a read before its term's first commit")
+        elif type(message) is wire.SnapshotChunk and receiver not in self._configuration.witnesses and peer is not None:
+            self._require(len(message.data) <= self._config.snapshot_chunk_bytes, "N2", "sends too large a chunk")
         elif type(message) is wire.TimeoutNow:
+            self.succession.sent_timeout_now(receiver)
             self._sent_timeout_now = True
             is_ready = peer is not None and peer.match_index == message.last_index == self._node.log.last_index
             self._require(is_ready, "L3", "asks {} to take over before it has the whole log", receiver)
 
-    def _check_append(self, receiver: str, peer: _Peer, message: wire.Append) -> None:
+    def _check_repeat(self, receiver: str, append: Unanswered) -> None:
+        """Check that the leader backs off, instead of flooding a follower that is only slow."""
+        waited_ms = self._node.now - append.sent_ms
+        append.sent_ms = self._node.now
+        append.repeats += 1
+        least_ms = min(append.repeats * self._config.heartbeat_interval_ms, self._config.election_timeout_ms)
+        self._require(waited_ms >= least_ms, "R5", "repeats an append to {} after only {} ms", receiver, waited_ms)
+
+    def _check_append(self, receiver: str, peer: Peer, message: wire.Append) -> None:
         node, config, entries = self._node, self._config, message.entries
         self._require(message.prev_index >= peer.match_index, "R5", "resends what {} has acknowledged", receiver)
+        if peer.hint_index is not None:
+            is_skipped = message.prev_index <= max(peer.hint_index, peer.match_index)
+            self._require(
+                is_skipped, "R4", "ignores that the log of {} matches at most up to {}", receiver, peer.hint_index
+            )
+            peer.hint_index = None
         if not entries:
             return
+        if peer.unanswered is None or peer.unanswered.prev_index != message.prev_index:
+            peer.unanswered = Unanswered(message.prev_index, node.now)
+        else:
+            self._check_repeat(receiver, peer.unanswered)
         last, size_bytes = entries[-1].index, sum([entry.size_bytes for entry in entries])
         fits = len(entries) <= config.max_append_entries and size_bytes <= config.max_append_bytes
         self._require(fits or len(entries) == 1, "R6", "sends {} entries, {} bytes, at once", len(entries), size_bytes)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from quorate.raft import messages as wire
-from quorate.raft.driver.requests import ProposeAll
+from quorate.raft.driver.requests import ProposeAll, TransferLeadership
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.node import Node
 
@@ -43,6 +43,7 @@ class Rules:
         self._durable_term = node.term
         self._proposals = 0  # commands that await a reply
         self._read_request = 0  # the number of the last one sent
+        self._read_request_ms = 0  # when it was last sent
         self._has_new_reads = False  # whether reads have arrived since
         self._by_message: dict[type, Callable[[Any], None]] = {
             wire.PreVoteRequest: elections.on_pre_vote_request,
@@ -71,6 +72,8 @@ class Rules:
             self._follower.prepare(message)
         elif kind is ProposeAll:
             message = self._counted(message)
+        elif kind is TransferLeadership and self._leader is not None:
+            self._leader.succession.follow_transfer()  # the host's program may have begun one between two batches
         if kind not in _MESSAGES:
             receive(message)
             self._has_new_reads = self._node.reads.are_fresh
@@ -143,6 +146,8 @@ class Rules:
         if self._leader is not None and node.term == step.term:
             self._leader.step_ended()
         if node.role is not step.role:
+            if self._leader is not None and node.term > step.term and step.message is not None:
+                self._leader.deposed()
             step.owed.clear()  # a new role or term discards the responses that wait for the disk
             self._elections.role_changed(has_term=type(step.message) not in _WITHOUT_TERM)
             self._leader = None if node.leading is None else LeaderRules(step, node.leading)
@@ -164,6 +169,7 @@ class Rules:
         elif type(message) is wire.ReadRequest:
             if message.number != self._read_request:
                 self._read_request, self._has_new_reads = message.number, False
+            self._read_request_ms = self._node.now
             is_apart = not self._has_new_reads or self._node.reads.are_fresh
             step.require(is_apart, "L1", "adds new reads to a request that the leader may have confirmed already")
         else:
@@ -179,6 +185,13 @@ class Rules:
         is_writing = node.log.writes.done < node.log.writes.issued
         if not is_writing:
             self._durable_term = node.term
+            if node.role.name == "candidate":
+                self._elections.check_candidate()
+            elif node.reads._asked and self._leader is None:
+                is_recent = node.now - self._read_request_ms <= node.config.election_timeout_ms
+                step.require(is_recent, "L1", "does not ask its leader again for a read index")
+            if node.snapshots.installing is not None:
+                step.require(not node.snapshots.have_work, "O3", "leaves a stored snapshot to a later batch")
         if not step.owed:
             return
         for (receiver, kind), promise in step.owed.items():
