@@ -131,6 +131,11 @@ MEMBERS_AND_READS = (
         "        sent_ms = self._round_sent_ms[len(self._round_sent_ms) - 1 - age]\n",
         "        sent_ms = self._round_sent_ms[-1]\n",
     ),
+    Mutation(
+        "lease allows for the drift of only one clock",
+        (("raft/leader.py", "// (1_000_000 + drift)", "// 1_000_000"),),
+        symptom="would still rely on its lease",
+    ),
     in_core("lease read after a transfer", "leader", "or self.transfers.sent_timeout_now or", "or"),
     in_core(
         "restarted voter without E10",

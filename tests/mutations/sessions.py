@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .mutation import Mutation
+from .mutation import Mutation, in_core
 
 RULES = "tests/machines/test_session_limits.py"
 
@@ -12,6 +12,12 @@ def _in_table(name: str, before: str, after: str) -> Mutation:
 
 
 SESSIONS = (
+    in_core(
+        "a release counts stored replies differently",
+        "machines/session_table",
+        "REPLY_OVERHEAD_BYTES = 64",
+        "REPLY_OVERHEAD_BYTES = 48",
+    ),
     _in_table(
         "command applied again after its reply was dropped",
         "        if session.dropped and session.has_dropped(sequence):\n",

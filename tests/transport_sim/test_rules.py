@@ -105,7 +105,7 @@ BUGS = {
     "E5: .* votes again": (lose_votes, Candidate.on_deadline, "self._ask()", "pass"),
     "E4: .* stays a candidate": (lose_votes, Candidate.on_deadline, "GRACE_TIMEOUTS", "120"),
     "D4: .* leaves its voters": (lose_votes, Candidate.on_deadline, "GRACE_TIMEOUTS", "2"),
-    "E7: .* before its rival": (lose_votes, Eligibility.pre_vote_granted, "2 *", "0 *"),
+    "E7: .* before its rival": (lose_votes, Eligibility.wait_for_rival, "2 *", "0 *"),
     "L1: .* ask its leader again": (lose_read_index, Reads.ask_leader, "retry_ms", "retry_ms * 10"),
     "L1: .* neither answers": (lose_read_index, ReadRounds.want_round.fget, "bool(self._requests) or", ""),
     "C4: .* cannot be told": (send_bad_input, Entry.__eq__, "and self.kind == other.kind", ""),

@@ -12,18 +12,15 @@ from operator import attrgetter
 from typing import Any, NamedTuple
 
 from quorate.raft.entries import Entry
-from quorate.raft.features import RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines import result_codec
-from quorate.raft.machines.revocations import LIST, MAX_REVOKED, REINSTATE, REVOCATION_LEVEL, REVOKE
+from quorate.raft.machines.revocations import LIST, REINSTATE, REVOKE
 from quorate.raft.machines.session_commands import (
     CLOCK,
     CLOSE,
-    CLOSING_LEVEL,
     COMPARE,
     EXPECT,
     LIMITS,
     MACHINE,
-    MACHINE_LEVEL,
     OPEN,
     PLAIN,
     QUOTA,
@@ -32,18 +29,27 @@ from quorate.raft.machines.session_commands import (
     SCHEMA,
     SESSION,
     STORE,
-    STORE_LEVEL,
     STORE_SESSION,
     TOKENS,
     Command,
     decode,
 )
-from quorate.raft.machines.session_table import NARROWED, NOT_KEPT, REPLY_OVERHEAD_BYTES, SessionLimits
+from quorate.raft.machines.session_table import NARROWED, NOT_KEPT, SessionLimits
 from quorate.transport_sim.world.machine import Machine
 from quorate.transport_sim.world.reference import ReferenceMachine
 
 Answer = tuple[str, Any]
 """The outcome and the value of a reply. The model does not say why an entry is invalid."""
+
+# These decide the results of stored entries, so they must never change. Imported, they would change with the product.
+CLOSING_LEVEL = 2
+MACHINE_LEVEL = 4
+STORE_LEVEL = 5
+REVOCATION_LEVEL = 5
+SCHEMA_LEVEL = 6
+RELEASE_LEVEL = 7
+MAX_REVOKED = 4096
+REPLY_OVERHEAD_BYTES = 64
 
 _INVALID = "invalid", None
 _FIRST_LEVELS = {

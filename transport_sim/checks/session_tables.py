@@ -5,13 +5,13 @@ from __future__ import annotations
 from operator import itemgetter
 
 from quorate.raft.machines.revocations import Revocations, names_in
-from quorate.raft.machines.session_table import REPLY_OVERHEAD_BYTES, SessionTable
+from quorate.raft.machines.session_table import SessionTable
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 
-from .session_model import SessionModel
+from .session_model import REPLY_OVERHEAD_BYTES, SessionModel
 
 
 class SessionTables:
