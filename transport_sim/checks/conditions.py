@@ -28,7 +28,7 @@ class HostHistory:
     """What has happened to one host.
 
     Attributes:
-        is_healthy: whether it runs, is neither paused nor restoring, and has a disk that works.
+        is_healthy: whether it runs, is not paused, stopping or restoring, and has a disk that works.
         changed_us: when it last started, stopped or paused, or its health or clock changed.
         reconfigured_us: when its configuration last changed.
         retimed_us: when its disk last became much slower or faster.
@@ -92,7 +92,8 @@ class Conditions:
             history.reconfigured_us = now_us
         is_hung = disk.delays.slowest_us >= BAD_TIMEOUTS * self.timeout_us
         is_restoring = host.node.snapshots.restoring is not None
-        troubles = host.actor is None, host.is_paused, is_restoring, is_hung, disk.space.is_full
+        is_stopping = host.stopping is not None  # it takes no more commands (contract T5)
+        troubles = host.actor is None, host.is_paused, is_stopping, is_restoring, is_hung, disk.space.is_full
         state = troubles, host.changes
         if state != history.state:
             history.state = state

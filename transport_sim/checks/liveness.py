@@ -11,7 +11,7 @@ from itertools import combinations
 from math import ceil, log
 
 from quorate.raft.log import Log
-from quorate.raft.messages import Message, NoRoom, SnapshotChunk, TimeoutNow
+from quorate.raft.messages import Append, Message, NoRoom, SnapshotChunk, TimeoutNow
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.disk import SimDisk
 from quorate.transport_sim.world.exemptions import Exemption
@@ -58,7 +58,7 @@ class Liveness:
         """Note a message that is about to reach a running node."""
         self.conditions.delivered(sender, receiver, message)
         kind = type(message)
-        if kind is SnapshotChunk:
+        if kind is SnapshotChunk or (kind is Append and receiver.replay and receiver.stopping):
             self._promptness.occupy(receiver)
         elif kind is NoRoom:
             self._promptness.occupy(sender)
@@ -104,7 +104,7 @@ class Liveness:
         """Whether a leader has served since the last sample, or has nothing left to do."""
         log = leader.node.log
         committed, self._committed = self._committed, max(self._committed, log.commit_index)
-        if not self.conditions.of[leader.id].is_healthy:
+        if not self.conditions.of[leader.id].is_healthy and leader.stopping is None:
             # A leader can commit on its followers' disks, but replies only once its own disk has the entry.
             applied, self._applied = self._applied, max(self._applied, log.applied_index)
             return self._applied > applied or (log.applied_index == log.last_index and not leader.disk.space.is_full)
