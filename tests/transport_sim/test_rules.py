@@ -77,6 +77,14 @@ def lose_votes(cluster):
     cluster.run(22 * E)
 
 
+def elect_with_slow_disks(cluster):
+    cluster.slow_disk("n2", 20)
+    cluster.slow_disk("n3", 20)
+    cluster.expect_success(cluster.propose())
+    cluster.crash("n1")
+    cluster.expect_leader("n2", "n3")
+
+
 def lose_read_index(cluster):
     cluster.drop(ReadReply)
     cluster.read("n2")
@@ -105,7 +113,7 @@ BUGS = {
     "E5: .* votes again": (lose_votes, Candidate.on_deadline, "self._ask()", "pass"),
     "E4: .* stays a candidate": (lose_votes, Candidate.on_deadline, "GRACE_TIMEOUTS", "120"),
     "D4: .* leaves its voters": (lose_votes, Candidate.on_deadline, "GRACE_TIMEOUTS", "2"),
-    "E7: .* before its rival": (lose_votes, Eligibility.wait_for_rival, "2 *", "0 *"),
+    "E7: .* before its rival": (elect_with_slow_disks, Eligibility.wait_for_rival, "2 *", "0 *"),
     "L1: .* ask its leader again": (lose_read_index, Reads.ask_leader, "retry_ms", "retry_ms * 10"),
     "L1: .* neither answers": (lose_read_index, ReadRounds.want_round.fget, "bool(self._requests) or", ""),
     "C4: .* cannot be told": (send_bad_input, Entry.__eq__, "and self.kind == other.kind", ""),
