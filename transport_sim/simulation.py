@@ -580,7 +580,7 @@ class Simulation:
             aftermath.check()
         if not self._user_test and self._kinds == KINDS:
             run_bursts(self.seed, self._seconds)
-            if drill := drill_of(self.seed):
+            if drill := drill_of(self.seed, self._seconds):
                 run_drill(drill, self.seed)
         if self._hash_seeds is not None and self._lost is None:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)

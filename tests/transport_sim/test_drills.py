@@ -6,10 +6,11 @@ from quorate.raft.driver import backlog, idle_snapshots
 from quorate.raft.driver.shared_snapshots import SharedSnapshots
 from quorate.transport_sim.drills.rotation import DRILLS, drill_of, run_drill
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.seeds import CLUSTER_SECONDS
 
 
 def test_any_forty_seeds_have_each_drill():
-    assert {drill_of(seed) for seed in range(1234, 1274)} >= set(DRILLS)
+    assert {drill_of(seed, CLUSTER_SECONDS) for seed in range(1234, 1274)} >= set(DRILLS)
 
 
 @pytest.mark.long

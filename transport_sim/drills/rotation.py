@@ -14,6 +14,7 @@ from .drill import Drill
 from .journal import Journal, Revised
 
 PERIOD = 40  # the seeds beyond the list have no drill
+MIN_SECONDS = 5  # nor has a shorter run, which is meant to be quick
 
 _TYPED = {"machine": Journal}
 _COMPARED = {"nodes": 2, "machine": Journal, "snapshot_chunk_bytes": 64}  # by which even this state is large
@@ -50,9 +51,9 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
 """The function of each drill, and the arguments of its `Drill`."""
 
 
-def drill_of(seed: int) -> str | None:
-    """Return the name of a seed's drill, if it has one."""
-    return dict(enumerate(DRILLS)).get(seed % PERIOD)
+def drill_of(seed: int, seconds: float) -> str | None:
+    """Return the name of a run's drill, if it has one."""
+    return dict(enumerate(DRILLS)).get(seed % PERIOD) if seconds >= MIN_SECONDS else None
 
 
 def run_drill(name: str, seed: int) -> None:

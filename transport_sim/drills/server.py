@@ -87,7 +87,8 @@ class Server:
         node = Node(host.id, setting.configuration, setting.config, restored, self._rng.between(0, NEVER), host.now_ms)
         parts = {"new_store": attrgetter("side"), "wall": host.wall, "notes": host.notes, "make_spare": host.new_spare}
         stack = build_stack(node, self._new_machine(), setting.limits, **parts)  # type: ignore[arg-type]
-        self.sessions: Any = stack.sessions
+        assert stack.sessions is not None
+        self.sessions = stack.sessions
         self.level = host.level
         ports = (host.clock, host.new_timer(self._ring), self, self, stack.top, self, host.new_restorer())
         self.actor = server_actor(node, *ports, self._is_late, self, host.new_slicer())
