@@ -63,6 +63,11 @@ def ask_for_snapshot(host: Host) -> None:
     host.node.snapshots.goal = max(host.node.snapshots.goal, host.node.log.applied_index)
 
 
+def ask_for_backup(cluster: Cluster, host: Host) -> None:
+    """Ask for a backup of a typed machine, and check what it holds."""
+    host.tell(Backup(partial(check_backup, cluster, host)))
+
+
 def _announce(cluster: Cluster, host: Host, kind: str, lasts_us: int) -> None:
     """Signal a fault, and tell the check of progress that the host's conditions change now and when it ends."""
 
@@ -188,8 +193,8 @@ class ClusterBlows(Blows):
         for consistency in (LEASE, LINEARIZABLE):
             self._read(host, consistency)
         host.read(STALE, _ignore)
-        if host.replay is not None:
-            host.tell(Backup(partial(check_backup, self._cluster, host)))
+        if host.replay is not None and self._profile.focus:  # the check cannot construct a user's machine
+            ask_for_backup(self._cluster, host)
 
     def _write(self, aim: Aim) -> None:
         lasts_us = min(aim.lasts_us, self._cluster.timeout_us)

@@ -131,7 +131,7 @@ class Lasting(FaultSource):
             self._cut(shape(self._rng, voters) or partitions.bridge(self._rng, voters))
             return
         constant = self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop
-        repeated = [
+        repeated: list[Callable[[Host], None]] = [
             partial(self._repeat, self._ends, fault) for fault in (self._pause, self._restart, self._flap, self._delay)
         ]
         for host in self._victims():

@@ -31,12 +31,13 @@ from quorate.raft.messages import (
     VoteReply,
     VoteRequest,
 )
+from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.network import Hold
 
 from . import partitions
-from .blows import ask_for_snapshot, delay_work
+from .blows import ask_for_backup, ask_for_snapshot, delay_work
 from .fault_profile import FaultProfile
 from .injector import Injector
 from .operator import Operator
@@ -122,6 +123,7 @@ class TargetedFaults(FaultSource):
         self._propose = propose
         self._read_in = 0  # the last term in which lease reads were sent
         self._tracker = tracker
+        self._is_reserved = False
         self._starved: dict[str, Hold] = {}  # the appends last withheld from each follower
         races = [
             Race("joint", self._partition_voter_sets, likely=profile.worst_moments, only=_leads),
@@ -141,7 +143,8 @@ class TargetedFaults(FaultSource):
             self._network.remember()
         if profile.focus:
             races.append(Race("quiescence", self._silence_sleeper, likely=1, only=_is_asleep))
-            races.append(Race("slices", self._overtake, rest=24, likely=0.2, only=self._can_be_overtaken))
+            races.append(Race("slices", partial(ask_for_backup, cluster), rest=4))
+            races.append(Race("slices", self._overtake, rest=24, only=self._can_be_overtaken))
         if "failover" in profile.focus:
             races.append(Race("idle leader", lambda host: injector.switch_off(host, self._lasts_us(1, 2)), rest=8))
         choice = cluster.rng.fork("races")
@@ -200,7 +203,7 @@ class TargetedFaults(FaultSource):
                 Race("download", replay(SnapshotChunk), likely=0.2),
                 Race("download", self._restart, rest=10, likely=0.1),
                 Race("download", self._outdate_download, rest=12, likely=0.2),
-                Race("restore", self._stall_restore, rest=30),
+                Race("restore", self._stall_restore, rest=40, only=self._can_be_spared),
                 Race("download", lambda host: self._injector.fill_disk(host, self._lasts_us(0.5, 1)), rest=20),
                 Race("install", self._feed, likely=1),
                 Race("install", self._interrupt_install),
@@ -252,6 +255,14 @@ class TargetedFaults(FaultSource):
             ],
         }
 
+    def _reserve(self, timeouts: int) -> None:
+        """Suspend new faults, for a race that needs the leader to last."""
+        self._set_reserved(True)
+        self._scheduler.after(timeouts * self._timeout_us, self._set_reserved, False)
+
+    def _set_reserved(self, is_reserved: bool) -> None:
+        self._is_reserved = self._injector.held = is_reserved
+
     def _on_begin(self, moment: Moment) -> None:
         now_us = self._scheduler.now_us
         for race in self._races[moment.state.name]:
@@ -271,7 +282,8 @@ class TargetedFaults(FaultSource):
                 self._step(steps)
 
     def _step(self, steps: Steps) -> None:
-        pause = next(steps, None) if self._injector.is_active else None
+        may_go_on = self._injector.is_active or (self._is_reserved and not self._injector.is_stopped)
+        pause = next(steps, None) if may_go_on else None
         if pause is not None:
             self._scheduler.after(int(pause * self._timeout_us), self._step, steps)
 
@@ -446,6 +458,7 @@ class TargetedFaults(FaultSource):
     def _stall_restore(self, host: Host) -> Steps:
         """Offer the leadership, and then a new seat as a voter, to a member whose restore stands still."""
         delay_work(self._cluster, host, Work.MACHINE, self._lasts_us(13, 14))
+        self._reserve(self._rng.pick((2, 12)))  # the leader may get the time to give up on the new voter
         yield 0.5
         if (leader := self._cluster.leader()) is not None and host.id in leader.node.configuration.voters:
             leader.transfer(host.id, lambda error, result: None)
@@ -504,12 +517,20 @@ class TargetedFaults(FaultSource):
         self._scheduler.after(self._lasts_us(2, 3), self._propose(leader))
 
     def _can_be_overtaken(self, host: Host) -> bool:
-        has_leader = host.node.role.leader not in (None, host.id) and not self._network.cut
-        return has_leader and host.node.config.snapshot_tail_entries <= MAX_TAIL_ENTRIES
+        return host.node.config.snapshot_tail_entries <= MAX_TAIL_ENTRIES and self._can_be_spared(host)
+
+    def _can_be_spared(self, host: Host) -> bool:
+        """Whether the others can commit without this host."""
+        leader = self._cluster.leader()
+        if leader is None or leader is host or not leader.node.may_propose() or self._network.cut:
+            return False
+        others = [each for each in self._hosts if each is not host and each.actor is not None]
+        return suffices(self._cluster.checker.configurations(), others)
 
     def _overtake(self, host: Host) -> Steps:
         """Withhold entries from a follower between two slices while the others compact them."""
         delay_work(self._cluster, host, Work.MACHINE, self._lasts_us(8, 8))
+        self._reserve(4)
         self._hold([(other, host.id) for other in self._all_but(host)], (Append,), 8, 8)
         for _ in range(4):
             if (leader := self._cluster.leader()) is not None:
