@@ -130,13 +130,13 @@ class Lasting(FaultSource):
             shape = self._rng.pick((partitions.bridge, partitions.ring))
             self._cut(shape(self._rng, voters) or partitions.bridge(self._rng, voters))
             return
-        constant = self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop
-        repeated: list[Callable[[Host], None]] = [
-            partial(self._repeat, self._ends, fault) for fault in (self._pause, self._restart, self._flap, self._delay)
-        ]
+        faults: list[Callable[[Host], None]]
+        faults = [self._fill, self._hang, self._slow, self._cut_off, self._silence, self._deafen, self._stop]
+        for repeated in (self._pause, self._restart, self._flap, self._delay):
+            faults.append(partial(self._repeat, self._ends, repeated))
         for host in self._victims():
             if host.actor is not None:
-                self._rng.pick([*constant, *repeated])(host)
+                self._rng.pick(faults)(host)
 
     def _victims(self) -> list[Host]:
         """Return a minority of the voters, often including the leader. Full voters are chosen before witnesses."""
