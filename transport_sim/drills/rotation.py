@@ -42,7 +42,7 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "comparisons": (partial(compaction.compared_state, is_shared=True), _COMPARED),
     "comparisons and set thresholds": (partial(compaction.compared_state, is_shared=False), _COMPARED | _EXPLICIT),
     "an idle machine": (stops.idle_machine, _TYPED),
-    "clean stops": (stops.clean_stops, {"nodes": 3, "machine": Journal, "commit_delay_ms": 200}),
+    "clean stops": (stops.clean_stops, _TYPED | {"nodes": 3, "commit_delay_ms": 200, "max_append_entries": 2}),
     "another release": (stops.other_release, {"nodes": 3, "machine": [Journal, Revised]}),
     "other machines": (partial(mistakes.other_machines, name="Ledger"), {"snapshot_entries": 1}),
     "other machines than the store": (partial(mistakes.other_machines, name="KeyValue"), {}),

@@ -83,9 +83,10 @@ def _stop_follower(drill: Drill) -> None:
     drill.propose()
     drill.run(POLL_MS)
     stored = node.log.last_index
-    drill.require(server.host.take_last_snapshot(), "T5", "a member stops without waiting for a commit")
+    server.host.take_last_snapshot()
     declined = drill.propose()
-    drill.run(POLL_MS)
+    drill.run(PROMPT_MS)
+    drill.require(server.host.take_last_snapshot(), "T5", "a member stops without waiting for a commit")
     network.release(hold)
     drill.succeeded([declined], "T5", "a write beside a stopping member")
     drill.write()
