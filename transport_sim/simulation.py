@@ -18,7 +18,6 @@ from quorate.raft.driver.requests import LEASE
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.reads import GRACE_TIMEOUTS
 from quorate.system import shells
-from quorate.transport_sim.bursts.rotation import run_bursts
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.checks.session_tables import SessionTables
@@ -62,14 +61,12 @@ from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 from .aftermath import Aftermath
 from .cluster import Cluster
 from .deploys import Deploys, draw_typed
-from .drills.rotation import drill_of, run_drill
 from .epilogue import Epilogue, diverge
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
 from .recovery import MAX_RECOVERY_S, Recovery
 from .result import COUNTED, Result, SimulationFailed, Violation
 from .setting import draw_setting, set_power_loss
-from .unwrapped.stories import play_story
 from .user_test import UserTest, checked_jobs, checked_kinds, checked_run
 
 if TYPE_CHECKING:
@@ -471,8 +468,6 @@ class Simulation:
             self.deploys.diverge(recovery.settled)
         elif not self._user_test and self._kinds == KINDS:
             diverge(self.cluster, recovery.settled)
-        if not self._user_test and self._kinds == KINDS:
-            self.cluster.record(play_story(self.seed))
 
     def close(self) -> None:
         """Stop every node."""
@@ -579,9 +574,9 @@ class Simulation:
             self._end_faults()
             aftermath.check()
         if not self._user_test and self._kinds == KINDS:
-            run_bursts(self.seed, self._seconds)
-            if drill := drill_of(self.seed, self._seconds):
-                run_drill(drill, self.seed)
+            from .drills.rotation import run_drills  # a user's tests need not import them
+
+            run_drills(self.seed, self._seconds)
         if self._hash_seeds is not None and self._lost is None:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)
 

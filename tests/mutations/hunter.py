@@ -84,7 +84,10 @@ def _violation(seed, timeout_s, family="cluster"):
 
 
 def _described(seed, violation):
-    return f"seed {seed}, {violation.invariant}: {violation.message}" if violation else ""
+    if violation is None:
+        return ""
+    where = ", drill" if "drill" in violation.message else ""
+    return f"seed {seed}, {violation.invariant}{where}: {violation.message}"
 
 
 def survey(edits, family, seeds):

@@ -3,7 +3,7 @@
 import pytest
 
 from quorate import Simulation
-from quorate.transport_sim.bursts.rotation import BURSTS, SECONDS_PER_BURST, run_bursts
+from quorate.transport_sim.drills.bursts.rotation import BURSTS, SECONDS_PER_BURST, run_bursts
 from quorate.transport_sim.workloads.store import small
 from quorate.transport_sim.world.checker_state import InvariantError
 

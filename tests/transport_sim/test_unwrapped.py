@@ -5,7 +5,7 @@ import pytest
 from quorate.raft.machines.first_machine import FirstMachine
 from quorate.raft.machines.machine_version import MachineVersion
 from quorate.raft.members import machine_addition
-from quorate.transport_sim.unwrapped.stories import PERIOD, ROTATION, play_story
+from quorate.transport_sim.drills.unwrapped.stories import PERIOD, ROTATION, play_story
 from quorate.transport_sim.world.checker_state import InvariantError
 
 pytestmark = [pytest.mark.contract("C12", "M15"), pytest.mark.long]
