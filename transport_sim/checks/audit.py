@@ -85,7 +85,7 @@ class Audit:
 
     def started(self, host: Host, snapshots: SnapshotScheduler | None) -> None:
         self._storage[host.id] = None if snapshots is None else StorageRules(host, snapshots)
-        self._rules[host.id] = Rules(host.node)
+        self._rules[host.id] = Rules(host.node, has_rollouts=host.replay is not None)
         if not host.node.configuration.members:
             self._unconfigured.add(host.id)
         self._reports[host.id] = Reports(host)

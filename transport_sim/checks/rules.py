@@ -32,9 +32,13 @@ _IDENTITY_DROPS = ("no member", "another cluster", "stranger", "wrong incarnatio
 
 
 class Rules:
-    """The rules for one node, from its start until it stops. Every method raises `InvariantError` on a violation."""
+    """The rules for one node, from its start until it stops. Every method raises `InvariantError` on a violation.
 
-    def __init__(self, node: Node) -> None:
+    `has_rollouts` is whether its machine is typed, so that a deploy may pick the leader's successor by its code (T5).
+    """
+
+    def __init__(self, node: Node, has_rollouts: bool) -> None:
+        self._has_rollouts = has_rollouts
         self._node = node
         self._step = step = Step(node)
         self._elections = elections = ElectionRules(step)
@@ -79,6 +83,8 @@ class Rules:
             self._has_new_reads = self._node.reads.are_fresh
             if kind is MemberDown:
                 self._elections.on_member_down(message)
+            elif kind is TransferLeadership and message.target is None and self._leader and not self._has_rollouts:
+                self._leader.succession.check_choice()
         elif self._admit(message, receive):
             self._check_message(message)
         else:

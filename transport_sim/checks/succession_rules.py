@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.raft.driver.requests import TransferLeadership
 from quorate.raft.leader import Leader
 from quorate.raft.membership import Configuration
 
@@ -50,8 +49,6 @@ class SuccessionRules:
         if self._leader.reconfiguration.ticket > self._ticket:
             self._ticket = self._leader.reconfiguration.ticket
             self._goal = self._step.log_end[1]
-        if type(message) is TransferLeadership and message.target is None and self._transfer is None:
-            self._check_choice()
         if node.transfer is not self._transfer:
             self.follow_transfer()
         elif node.transfer is not None and message is None and node.leading is not None:
@@ -71,8 +68,10 @@ class SuccessionRules:
         self._require(receiver not in self._node.configuration.witnesses, "M8", "asks a witness to take over")
         self._asked = (self._node.transfer, self._leader.round)
 
-    def _check_choice(self) -> None:
+    def check_choice(self) -> None:
         """Check the answer to a request that leaves the target to the leader."""
+        if self._transfer is not None:
+            return  # another one is in progress
         transfer, fit = self._node.transfer, self._fit()
         if transfer is None:
             self._require(not fit, "L3", "finds no successor among {}", list(fit))
