@@ -144,6 +144,7 @@ class TargetedFaults(FaultSource):
         if profile.focus:
             races.append(Race("quiescence", self._silence_sleeper, likely=1, only=_is_asleep))
             races.append(Race("slices", partial(ask_for_backup, cluster), rest=4))
+            races.append(Race("slices", self._abandon_slices, rest=16))
             races.append(Race("slices", self._overtake, rest=24, only=self._can_be_overtaken))
         if "failover" in profile.focus:
             races.append(Race("idle leader", lambda host: injector.switch_off(host, self._lasts_us(1, 2)), rest=8))
@@ -203,7 +204,7 @@ class TargetedFaults(FaultSource):
                 Race("download", replay(SnapshotChunk), likely=0.2),
                 Race("download", self._restart, rest=10, likely=0.1),
                 Race("download", self._outdate_download, rest=12, likely=0.2),
-                Race("restore", self._stall_restore, rest=40, only=self._can_be_spared),
+                Race("restore", self._stall_restore, rest=28, only=self._can_be_spared),
                 Race("download", lambda host: self._injector.fill_disk(host, self._lasts_us(0.5, 1)), rest=20),
                 Race("install", self._feed, likely=1),
                 Race("install", self._interrupt_install),
@@ -515,6 +516,14 @@ class TargetedFaults(FaultSource):
         leader = self._cluster.leader() or host
         self._hold([(leader.id, host.id)], (SnapshotChunk,), 2, 3)
         self._scheduler.after(self._lasts_us(2, 3), self._propose(leader))
+
+    def _abandon_slices(self, host: Host) -> None:
+        """Restart a node between two slices. A clean stop runs out of time for its last snapshot."""
+        if self._rng.happens(0.5):
+            self._restart(host)
+        else:
+            delay_work(self._cluster, host, Work.MACHINE, self._lasts_us(2, 3))
+            self._injector.stop_cleanly(host, self._lasts_us(0.01, 0.2))
 
     def _can_be_overtaken(self, host: Host) -> bool:
         return host.node.config.snapshot_tail_entries <= MAX_TAIL_ENTRIES and self._can_be_spared(host)
