@@ -8,6 +8,14 @@ if TYPE_CHECKING:
     from ..node import Node
 
 
+def when_to_retry(node: "Node", now: int) -> int:
+    """Return when to repeat a refused proposal that must come before all others.
+
+    Other entries follow as soon as a transfer of the leadership times out, so the retry must be in that very batch.
+    """
+    return now + node.config.heartbeat_interval_ms if node.transfer is None else node.transfer.deadline
+
+
 class MachineSetup:
     """Proposes the state machine's setup commands while this node leads, each at most once per term.
 
@@ -39,7 +47,8 @@ class MachineSetup:
         try:
             self._node.propose(command, now)
         except ProposalRefused:
-            self._retry_ms = now + self._node.config.heartbeat_interval_ms
+            node = self._node
+            self._retry_ms = when_to_retry(node, now) if self._is_first else now + node.config.heartbeat_interval_ms
         else:
             self._proposed = command
 

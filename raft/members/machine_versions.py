@@ -11,6 +11,7 @@ from ..errors import ProposalRefused
 from ..machines.session_commands import CLOCK
 from ..machines.session_commands import MACHINE_LEVEL as MACHINE_LEVEL
 from ..messages import Message
+from .machine_setup import when_to_retry
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ class MachineVersions:
         self._pause_ms = 0
         self._bootstrap_term = 0  # the term in which `_bootstraps` was last computed
         self._bootstraps = False
+        self._retry_ms = 0  # when to propose the first version again; 0 unless it was refused in that term
         self._compacted = 0  # index of the last version upgrade that the log was compacted to
 
     def _leave_old_versions(self) -> None:
@@ -105,7 +107,7 @@ class MachineVersions:
         if leader is None:
             return None
         if node.features.level < MACHINE_LEVEL:
-            return now if self._is_bootstrapping() else None
+            return max(now, self._retry_ms) if self._is_bootstrapping() else None
         if node.log.applied_index < leader.first_index or node.snapshots.restoring is not None:
             return None  # unapplied entries may change the version
         if self._term != node.term:
@@ -122,8 +124,7 @@ class MachineVersions:
             return
         node = self._node
         if node.features.level < MACHINE_LEVEL:
-            self._bootstraps = False
-            self._propose(self._version.newest, now)
+            self._bootstrap(now)
             return
         self._decide(now)  # using the responses received so far
         self._notes = {}
@@ -138,11 +139,26 @@ class MachineVersions:
         node, version = self._node, self._version
         if self._bootstrap_term != node.term:
             self._bootstrap_term = node.term
-            log = node.log
-            is_due = version.newest > 1 and log.base_index == 0 and not version.is_bootstrapped
-            commands = (log.entry(at).data for at in range(1, log.last_index + 1) if log.entry(at).kind == COMMAND)
-            self._bootstraps = is_due and all(data and data[0] == CLOCK for data in commands)  # no client sent those
+            self._retry_ms = 0
+            self._bootstraps = version.newest > 1 and not version.is_bootstrapped and self._has_no_commands()
+        elif self._bootstraps and self._retry_ms:
+            # From that level on, the same entry would claim that a majority has agreed.
+            self._bootstraps = node.configuration.feature_level < MACHINE_LEVEL and self._has_no_commands()
         return self._bootstraps
+
+    def _has_no_commands(self) -> bool:
+        log = self._node.log
+        commands = (log.entry(at).data for at in range(1, log.last_index + 1) if log.entry(at).kind == COMMAND)
+        return log.base_index == 0 and all(data and data[0] == CLOCK for data in commands)  # no client sent those
+
+    def _bootstrap(self, now: int) -> None:
+        node = self._node
+        try:
+            node.propose(self._version.command(self._version.newest), now)
+        except ProposalRefused:
+            self._retry_ms = when_to_retry(node, now)
+        else:
+            self._bootstraps = False
 
     def on_machine_note(self, note: MachineNote, now: int) -> None:
         """Respond to a leader's poll, or record a member's response."""
@@ -186,11 +202,8 @@ class MachineVersions:
         if version.is_agreed and highest <= version.in_force:
             return
         self._notes = {}
-        self._propose(highest, now)
-
-    def _propose(self, version: int, now: int) -> None:
         try:
-            self._node.propose(self._version.command(version), now)
+            self._node.propose(version.command(highest), now)
         except ProposalRefused:
             pass  # the next poll comes soon
 
