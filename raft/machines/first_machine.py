@@ -3,17 +3,21 @@
 A replica with a typed machine learns from its snapshot, or from the first commands of the log, how its cluster began.
 On the store's data it gives the results, snapshots and digests of a member without a machine, until one entry adds the
 machine (see `raft.members.machine_addition`). The same store is then the one beside the machine.
+
+The store's setup proves little, since the first leader may have lacked the machine by mistake. Earlier releases then
+served typed calls before the members had agreed on their machine. So below feature level 7, the first use decides.
 """
 
-from ..entries import COMMAND, Entry
+from ..entries import COMMAND, OVERHEAD_BYTES, Entry
 from ..errors import MachineDiffers, ReadFailed
 from ..features import RELEASE_LEVEL
 from . import kv_commands, sections
-from .kv import KeyValue
+from .kv import _FIRST_COMMAND, KeyValue
 from .kv_quota import DEFAULT_BYTES
 from .machine_version import MachineVersion, is_addition, take_header
 from .revocations import REVOCATIONS_SECTION
 from .session_commands import (
+    COMPARE,
     HEADER_BYTES,
     MACHINE,
     MACHINE_LEVEL,
@@ -34,12 +38,13 @@ from .snapshot_reader import Reader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
     from typing import Any
 
     from .protocols import SnapshotMachine
 
 ORIGIN_SECTION = "began-as-store"
+MAX_UNDO_BYTES = 16 * 1024 * 1024  # of entries; beyond that, a member that would have to start over stops
 
 _SIDE_KINDS = {PLAIN: bytes([STORE]), SESSION: bytes([STORE_SESSION])}
 
@@ -53,6 +58,17 @@ class _StoreIsSubclass(MachineDiffers):
             f"entry {index} is no command of the built-in store, so the cluster seems to run a subclass of KeyValue, "
             f"whose commands {own.name} would ignore; start the previous release. If no client needs such commands, "
             "deploy again once every member has taken a snapshot",
+        )
+
+
+class _UsedAsBoth(MachineDiffers):
+    """The log does not say whether the store's commands or the machine's have taken effect."""
+
+    def __init__(self, own: MachineVersion) -> None:
+        super().__init__(KeyValue.name, 1, own.name, own.oldest, own.newest)
+        self.args = (
+            f"the log has commands for both the built-in store and {own.name}, and the members have not yet agreed "
+            "which they run; start the previous release, let it serve for ten election timeouts, and deploy again",
         )
 
 
@@ -86,7 +102,16 @@ class FirstMachine(SnapshotSessionMachine):
     side: SideStore
 
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
-    __slots__ = ("_expects_store", "_has_store_data", "_store_only_index", "_undo", "origin", "store_only")
+    __slots__ = (
+        "_expects_store",
+        "_has_store_data",
+        "_is_store_used",
+        "_store_only_index",
+        "_undo",
+        "_undo_bytes",
+        "origin",
+        "store_only",
+    )
 
     def __init__(
         self, machine: "SnapshotMachine", limits: SessionLimits, wanted: "SessionLimits | None", side: SideStore
@@ -97,9 +122,11 @@ class FirstMachine(SnapshotSessionMachine):
         self._divert = self._apply_undecided
         self._expects_store = False
         self._has_store_data = False
+        self._is_store_used = False  # by a client, as opposed to its setup
         self._store_only_index = 0  # the last entry that `store_only` has applied
         # Until the members agree on their machine: the sessions before the store's first entry, and the entries since.
         self._undo: tuple[list[bytes], list[Entry]] | None = None
+        self._undo_bytes = 0
         self.read = self._route_read
         self.watcher = self._route_watcher
 
@@ -115,13 +142,38 @@ class FirstMachine(SnapshotSessionMachine):
         """Whether clients may address the store as if it were the machine."""
         return bool(self.origin.is_store or self.is_store_only)
 
-    def foresee(self, stored: "Iterable[Entry]") -> None:
-        """Look at a log from its first entry, for the sake of clients that connect before it is replayed."""
+    def is_tentative(self, level: int) -> bool:
+        """Whether the store is unused, and an entry at this feature level may yet show that it was a mistake."""
+        return self._undo is not None and not self._is_store_used and level < RELEASE_LEVEL
+
+    def may_start_over(self, level: int) -> bool:
+        """Whether the log may yet be applied again, as the machine's. Below `MACHINE_LEVEL`, no agreement is due."""
+        return self._undo is not None and (level >= MACHINE_LEVEL or not self._is_store_used)
+
+    def foresee(self, stored: "Iterable[Entry]", level_at: "Callable[[int], int]") -> None:
+        """Look at a log from its first entry, for the sake of clients that connect before it is replayed.
+
+        Raises:
+            MachineDiffers: the replay might drop acknowledged calls. Later, the feature level could bar a rollback.
+        """
+        is_used = False
+        is_ambiguous = False
         for entry in stored:
             is_store = _shows_store(entry.data) if entry.kind == COMMAND else None
-            if is_store is not None:
+            if is_store is None:
+                continue
+            if entry.data[0] == MACHINE or not (is_store or self._expects_store):
                 self._expects_store = is_store
                 return
+            self._expects_store = True
+            is_used = is_used or _uses_store(entry.data)
+            if _uses_machine(entry.data) and level_at(entry.index) < RELEASE_LEVEL:
+                if not is_used:
+                    self._expects_store = False
+                    return
+                is_ambiguous = level_at(entry.index) >= MACHINE_LEVEL  # below, no agreement would ever come
+        if is_ambiguous:
+            raise _UsedAsBoth(self.version)
 
     # Entries. Each `_apply_` method is a `_divert`, and returns None to leave the entry to the machine.
 
@@ -148,18 +200,24 @@ class FirstMachine(SnapshotSessionMachine):
             return None
         if self._undo is not None:
             table, entries = self._undo
-            if kind != MACHINE:
-                entries.append(entry)
-            elif _shows_store(data):
-                self._undo = None
-            else:
+            if self._refutes_store(entry):
                 self._replay_as_machine(table, entries)
                 return None
+            entries.append(entry)
+            self._is_store_used = self._is_store_used or _uses_store(data)
+            self._undo_bytes += OVERHEAD_BYTES + len(data)
+            if kind == MACHINE:
+                self._undo = None
+            elif self._undo_bytes > MAX_UNDO_BYTES:
+                self._undo = None
+                self._has_store_data = self._is_store_used  # so that `_check_is_store` refuses a typed call
         if not self._has_store_data:
             self._check_is_store(entry)
         self._check_is_no_subclass(entry)
         self._store_only_index = entry.index
         reply = self.store_only.apply(entry)
+        if kind == COMPARE and self._undo is not None and self._level_at(entry.index) < RELEASE_LEVEL:
+            self.state.cancel()  # the others may have digested the machine
         if kind == PLAIN and reply.outcome == APPLIED:  # the machine's encoder does not know the store's results
             result: Any = reply.value
             return Reply(APPLIED, self.side.store.encode_result(result))
@@ -171,6 +229,11 @@ class FirstMachine(SnapshotSessionMachine):
             return None
         data = _SIDE_KINDS[entry.data[0]] + entry.data[1:]
         return self.apply(Entry(entry.index, entry.term, entry.kind, data, entry.stamp_ms))
+
+    def _refutes_store(self, entry: Entry) -> bool:
+        if entry.data[:1] == bytes([MACHINE]):
+            return not _shows_store(entry.data)
+        return self.is_tentative(self._level_at(entry.index)) and _uses_machine(entry.data)
 
     def _check_is_store(self, entry: Entry) -> None:
         """Refuse the log of a typed machine that has the store's name, since its state would be lost."""
@@ -193,7 +256,7 @@ class FirstMachine(SnapshotSessionMachine):
             raise _StoreIsSubclass(entry.index, self.version)
 
     def _replay_as_machine(self, table: "list[bytes]", entries: "list[Entry]") -> None:
-        """Start over: the first leader had no machine by mistake, and the other members have outvoted it."""
+        """Start over: the first leader had no machine by mistake."""
         self._table.restore(Reader(table))
         self.side.restore(None)
         self._follow_store()
@@ -263,8 +326,8 @@ class FirstMachine(SnapshotSessionMachine):
         """Serialize the state; until the machine is added, as a member without one does."""
         if self.store_only is None:
             return super().snapshot()
-        if self.store_only._level < MACHINE_LEVEL:
-            self._undo = None  # the members never agree at this level, and the entries must not pile up
+        if not self.may_start_over(self.store_only._level):
+            self._undo = None  # the log drops these entries too
         return self.store_only.snapshot()
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
@@ -304,6 +367,17 @@ def _shows_store(data: bytes) -> "bool | None":
         return False
     command = _command_in(data)
     return None if command is None else _is_store_request(command)
+
+
+def _uses_store(data: bytes) -> bool:
+    """Whether a command addresses the store as the machine, and is no part of its setup."""
+    command = _command_in(data) or b""
+    return _is_store_request(command) and command != _FIRST_COMMAND and command[0] != kv_commands.SET_QUOTA
+
+
+def _uses_machine(data: bytes) -> bool:
+    """Whether a command is a typed machine's call or schema, or is for the store beside a machine."""
+    return data[:1] in STORE_KINDS or data[:1] == bytes([SCHEMA]) or (_command_in(data) or b"")[:1].isdigit()
 
 
 def _command_in(data: bytes) -> "bytes | None":

@@ -236,6 +236,10 @@ class SessionMachine:
         """Whether the cluster is older than this member's machine."""
         return False
 
+    def may_start_over(self, level: int) -> bool:
+        """Whether the log may yet be applied again, which a snapshot would prevent; see `first_machine`."""
+        return False
+
     def is_for_store(self, query: object) -> bool:
         """Whether the store beside the machine answers a query."""
         return type(query) is StoreBytes

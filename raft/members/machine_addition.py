@@ -34,12 +34,14 @@ class MachineAddition:
         self._postpone_ms: "int | None" = None
         log = node.log
         if log.base_index == 0:
-            machine.foresee(log.entry(index) for index in range(1, log.last_index + 1))
+            machine.foresee((log.entry(index) for index in range(1, log.last_index + 1)), self._level_at)
 
     def deadline(self, now: int) -> "int | None":
         """Return when to call `settle`; None if nothing is due."""
         if self._machine.store_only is None:
             return self._versions.deadline(now)
+        if self._is_in_doubt():
+            return None
         due = [duty.deadline(now) for duty in self._duties()]
         due.append(self._when_to_postpone(now))
         if self._may_add():
@@ -51,6 +53,8 @@ class MachineAddition:
         """Do what a member without a machine would, and poll the replicas if that is due."""
         if self._machine.store_only is None:
             self._versions.settle(now)
+            return
+        if self._is_in_doubt():
             return
         for duty in self._duties():
             duty.settle(now)
@@ -64,10 +68,10 @@ class MachineAddition:
         """Respond to a poll, or record a response."""
         store = self._machine.store_only
         if store is not None and not store.version.is_agreed:
-            # First the members must agree that they run the store. One that is behind does not know yet that it does.
-            if note.name == self._name:
-                note = MachineNote(note.sender, note.term, store.version.name.encode(), 1, 1, note.asks)
-            self._duties()[0].on_machine_note(note, now)
+            # First the members must agree that they run the store. One that names the machine counts for neither: it
+            # may be behind, or really run it.
+            if not self._is_in_doubt() and (note.asks or note.name != self._name):
+                self._duties()[0].on_machine_note(note, now)
         elif store is None or note.asks:
             self._versions.on_machine_note(note, now)
         elif self._may_add() and self._polled_term == self._node.term and note.name == self._name:
@@ -82,6 +86,14 @@ class MachineAddition:
             self._store_duties = MachineVersions(self._node, store.version), MachineSetup(self._node, store.setup)
             self._node.extensions[MachineNote] = self
         return self._store_duties
+
+    def _level_at(self, index: int) -> int:
+        return self._node.log.configurations.at(index).feature_level
+
+    def _is_in_doubt(self) -> bool:
+        """Whether an entry that is not applied yet may show that the cluster has had the machine all along."""
+        log = self._node.log
+        return log.applied_index < log.last_index and self._machine.is_tentative(self._level_at(log.applied_index))
 
     def _is_current(self) -> bool:
         node = self._node

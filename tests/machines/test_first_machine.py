@@ -5,10 +5,10 @@ import pytest
 from quorate.actors.machine import with_sessions
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.errors import MachineDiffers, ReadFailed
-from quorate.raft.machines import kv_commands
+from quorate.raft.machines import first_machine, kv_commands
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.machine_version import MachineVersion
-from quorate.raft.machines.session_commands import compare, in_session, plain, register, set_schema
+from quorate.raft.machines.session_commands import StoreBytes, compare, in_session, plain, register, set_schema
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 from quorate.raft.machines.side_store import SideStore, new_store
@@ -56,6 +56,18 @@ def test_log_whose_first_leader_lacked_the_machine_replays_as_before(meanwhile):
     assert not sessions.side.store.items()
 
 
+@pytest.mark.parametrize("use", [plain(SET), plain(StoreBytes(PUT))], ids=["call", "store beside it"])
+def test_log_that_uses_the_machine_after_the_setup_of_the_store_replays_as_before(use):
+    log = [plain(KeyValue().__quorate_setup__(1, is_first=True)), register(), use]
+    sessions = replica()
+    before = SnapshotSessionMachine(Flags(), SessionLimits(), side=SideStore(new_store()))
+    for each in (sessions, before):
+        each.follow_levels(lambda index: 5)
+        apply(each, log)
+
+    assert b"".join(sessions.snapshot()) == b"".join(before.snapshot())
+
+
 @pytest.mark.parametrize("data", [plain(SET), set_schema(b"")], ids=["call", "schema"])
 def test_log_of_a_typed_machine_with_the_name_of_the_store_is_refused(data):
     sessions = replica()
@@ -91,3 +103,15 @@ def test_malformed_command_for_the_plain_store_stops_nobody():
     apply(sessions, [plain(KeyValue().__quorate_setup__(1, is_first=True)), IS_STORE, plain(b"greet"), ADDITION])
 
     assert sessions.is_store_only is False
+
+
+@pytest.mark.parametrize("data", [plain(SET), IS_FLAGS], ids=["call", "agreement"])
+def test_replica_stops_if_it_has_too_many_entries_to_start_over(data, monkeypatch):
+    monkeypatch.setattr(first_machine, "MAX_UNDO_BYTES", 200)
+    sessions = replica()
+    sessions.follow_levels(lambda index: 5)
+    apply(sessions, [plain(KeyValue().__quorate_setup__(1, is_first=True))] + [register()] * 20)
+
+    assert not sessions.may_start_over(5)
+    with pytest.raises(MachineDiffers):
+        apply(sessions, [data], first=22)

@@ -31,6 +31,7 @@ class Exemption(Enum):
     SMALL_SEGMENT = "segments below 8 KiB with a typed machine"
     BOARD = "failing snapshots and new machine versions on boards"
     OLD_RELEASE = "joining unaided and fenced ticks, below their feature levels"
+    UNAGREED_MACHINE = "typed calls to a used store at feature levels 4 to 6, until the members agree on their machine"
     REFUSED_RELEASE = "the survival of a worker that must be refused, and in `deploys` the rest of the run"
     PROVISIONAL_STATE = "the sizes of stored replies in a provisional state"
     FROZEN_PROCESS = "the time limits of a process that may be frozen or not reading, and the exclusion of its jobs"

@@ -199,11 +199,11 @@ class ReplayCheck(MachineWrapper):
         """
         count = len(self._unwritten)
         reply = self._apply(entry)
-        outcomes = self._unwritten[count:]
+        outcomes = self._unwritten[count:]  # several, if `first_machine` starts over
         del self._unwritten[count:]  # a refused outcome must not be noted
         if self._second is not None:
             self._second.record(entry)
-        if self._check(entry, (self._checksums.command, outcomes[2]) if outcomes else None):
+        if self._check(entry, (self._checksums.command, outcomes[-1]) if outcomes else None):
             self._withheld += outcomes
         if entry.index >= self._last_noted:
             self._compare_replays(entry.index)
@@ -343,6 +343,8 @@ class ReplayCheck(MachineWrapper):
 
     def allows_snapshot(self, is_extra: bool) -> bool:
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
+        if self.sessions.may_start_over(self._level_at(self._node.log.applied_index)):
+            return False
         if not self._release.is_certain:
             return False
         return self.is_verified() and self._may_write_state() and not (is_extra and self._has_skipped)

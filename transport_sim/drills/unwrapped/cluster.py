@@ -52,7 +52,7 @@ class UnwrappedHost:
         self.id = id
         self.level = LATEST
         self.can_add = True
-        self.may_stop: type[Exception] | None = None
+        self.may_stop: type[Exception] | tuple[type[Exception], ...] | None = None
         self.error: Exception | None = None
         self.has_asked = False
         self.actor: SimActor | None = None
@@ -71,6 +71,12 @@ class UnwrappedHost:
 
     def __repr__(self) -> str:
         return f"{self.id} ({self.release.__name__})"
+
+    @property
+    def has_agreed(self) -> bool:
+        """Whether it has applied the entry with which the members agree on their machine, which may be the store."""
+        sessions = self.sessions.store_only if self.sessions.is_store_only else self.sessions
+        return sessions is not None and bool(sessions.version.is_agreed)
 
     def restart(self) -> None:
         cluster = self._cluster
@@ -224,7 +230,8 @@ class UnwrappedCluster:
         """Have a leader refuse its own proposals, during a transfer that fails."""
         self._faults -= 1
         self._stalled_us = self.scheduler.now_us + 2 * TIMEOUT_US
-        leader.tell(TransferLeadership(None, lambda *_: None))
+        others = [host.id for host in self.replicas if host is not leader]
+        leader.tell(TransferLeadership(self.rng.pick(others) if others else None, lambda *_: None))
 
     def _crash(self, host: UnwrappedHost) -> None:
         if host.actor is not None:

@@ -51,7 +51,7 @@ class Operator:
             host.restart()
         self.story.append(f"{cluster.replicas} start at level {level}")
         if odd:
-            first.may_stop = MachineDiffers
+            first.may_stop = MachineDiffers, StateDiffers  # a comparison may end before the members agree (M16)
             cluster.run(0.1)
             early = self.rng.pick((first, first, cluster.replicas[1]))
             early.clock.jump(2 * TIMEOUT_US)
@@ -76,9 +76,9 @@ class Operator:
 
     def _expect_refusal(self, host: UnwrappedHost, right: type[Any]) -> None:
         self.cluster.expect("M15", f"{host} does not stop", lambda: host.error)
-        error: Any = host.error
+        error = host.error
         name = getattr(host.release, "name", "")
-        if getattr(error, "own_name", None) != name or name not in str(error):
+        if isinstance(error, MachineDiffers) and (error.own_name != name or name not in str(error)):
             raise InvariantError("M15", f"{host} does not name its machine: {error}")
         host.may_stop = None
         self.deploy(right, [host])

@@ -12,6 +12,7 @@ from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.machine_version import name_in
 from quorate.raft.machines.session_commands import MACHINE_LEVEL, STORE_LEVEL, StoreBytes
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -90,6 +91,8 @@ class Stories(Operator):
         self.elect(leader or hosts[0])
         self.cluster.run(1)
         client.retry()
+        if Exemption.UNAGREED_MACHINE.covers(MACHINE_LEVEL <= hosts[0].level <= EARLIER_LEVEL):
+            self._await_agreement()
         client.call(encoded("visit"))  # must have no effect
         if hosts[0].level >= STORE_LEVEL:
             self.rng.pick((client.revoke_token, client.let_lease_expire))()
@@ -152,7 +155,6 @@ class Stories(Operator):
             host.can_add = level > EARLIER_LEVEL
         self.bootstrap(Visits, level, odd)
         self.client.visit()
-        self._await_agreement()
         self.upgrade_quorate()
         self._end(self.client.visit)
         self._check_greetings(is_store_only=False)
@@ -184,12 +186,10 @@ class Stories(Operator):
         """Upgrade the machine to version 3, and try the releases that do not fit at each version."""
         client = self.client
         version = getattr(release, "version", 1)
-        if version > 1:
-            self.cluster.calm_down()  # a leader that cannot log the version at once begins with the oldest
         if level < MACHINE_LEVEL:
             self.cluster.config = self.cluster.config.replaced(snapshot_entries=LOG_ENTRIES, snapshot_tail_entries=1)
         self.bootstrap(release, level, odd)
-        if odd is None and client.add() != version:
+        if odd is None and (client.add() != version or self.cluster.replicas[0].sessions.version.raised_index):
             raise InvariantError("M15", f"a new cluster does not begin at version {version}")
         if level < MACHINE_LEVEL:
             self._keep_version(release)
@@ -218,7 +218,7 @@ class Stories(Operator):
     def _await_agreement(self) -> None:
         replicas = self.cluster.replicas
         problem = "the members do not agree on their machine"
-        self.cluster.expect("M15", problem, lambda: all(host.sessions.version.is_agreed for host in replicas))
+        self.cluster.expect("M15", problem, lambda: all(host.has_agreed for host in replicas))
 
     def _raise_version(self, old: int) -> None:
         *others, last = self.rng.shuffle(self.cluster.replicas)
@@ -287,6 +287,7 @@ ROTATION: tuple[tuple[int, Callable[[Stories], None]], ...] = (
     (2, partial(Stories.roll_out, obstacle=LaterVisits)),
     (2, partial(Stories.raise_versions, release=tally(2, 2))),
     (3, Stories.migrate_late),
+    (3, partial(Stories.raise_versions, release=tally(1, 2))),
 )
 PERIOD = 2  # every other seed has a story
 
@@ -305,7 +306,8 @@ def play_story(seed: int) -> int:
         play(stories)
     except InvariantError as broken:
         story = "; ".join(stories.story)
-        raise InvariantError(broken.invariant, f"{broken.message}, in a separate cluster where {story}") from broken
+        message = f"{broken.message}, in a separate cluster where {story}"
+        raise InvariantError(broken.invariant, message, broken.place) from broken
     finally:
         for host in cluster.hosts.values():
             host.kill()
