@@ -475,10 +475,13 @@ def test_member_that_missed_the_remedy_does_not_stop_the_cluster_again(life, is_
 def saved(life, id):
     """Return a function that puts back a stopped host's directory as it is now."""
     disk, machines = life.host(id).disk, life.service.machines
-    record = life.service.cluster.checks.of(life.host(id)).checker._states[id]
+    checker = life.service.cluster.checks.of(life.host(id)).checker
+    record = checker._states[id]
+    told = checker._statements._record(life.host(id))
     parts = [(disk, name) for name in ("term", "vote", "cluster", "base", "entries", "snapshots", "incarnation")]
     parts += [(record, f"disk_{name}") for name in ("term", "vote", "chain", "memberships")]
-    parts += [(record, name) for name in ("synced_index", "installed_index", "candidates")]
+    parts += [(record, name) for name in ("synced_index", "installed_index")]
+    parts += [(told, name) for name in told.__slots__]  # assumption 8: a copy cannot know what was said after it
     content = copy.deepcopy([getattr(*part) for part in parts])
     directory = machines.directory(life.host(id))
     files = dict(directory.files)
