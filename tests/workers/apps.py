@@ -91,7 +91,7 @@ class Apps(Workload):
     def start(self):
         service = self.service
         with self.drilling():
-            if service.plan.members == 1:
+            if service.plan.members == 1 and len(service.plan.workloads) == 2:  # no other workload makes calls
                 for kind, drill in DRILLS[service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
                     service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
                     if kind in service.plan.kinds and service.step_rng.strikes(drill.__name__):
