@@ -6,6 +6,7 @@ from quorate import Simulation
 from quorate.raft.config import Config
 from quorate.raft.machines.session_commands import close, in_session, register, set_limits
 from quorate.raft.machines.session_table import APPLIED, EXPIRED, INVALID, SessionLimits
+from quorate.transport_sim.drills import rotation
 from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.contract("C5")
@@ -90,6 +91,7 @@ def test_client_cannot_set_session_limits_through_an_older_leader():
 @pytest.mark.long
 def test_exactly_once_holds_with_closed_and_evicted_sessions_and_lost_replies(monkeypatch):
     monkeypatch.setattr(Config, "program_level", 2)
+    monkeypatch.setattr(rotation, "run_drills", lambda seed, seconds: None)  # they need the higher levels
     wanted = {"session-closed", "session-expired", "reply-dropped", "command-repeated"}
     reached = set()
     for seed in range(100, 300):
