@@ -3,10 +3,8 @@
 import pytest
 
 from quorate import Simulation
-from quorate.raft.config import Config
 from quorate.raft.machines.session_commands import close, in_session, register, set_limits
 from quorate.raft.machines.session_table import APPLIED, EXPIRED, INVALID, SessionLimits
-from quorate.transport_sim.drills import rotation
 from tests.support.scenario import Scenario
 
 pytestmark = pytest.mark.contract("C5")
@@ -89,17 +87,11 @@ def test_client_cannot_set_session_limits_through_an_older_leader():
 
 @pytest.mark.contract("C1")
 @pytest.mark.long
-def test_exactly_once_holds_with_closed_and_evicted_sessions_and_lost_replies(monkeypatch):
-    monkeypatch.setattr(Config, "program_level", 2)
-    monkeypatch.setattr(rotation, "run_drills", lambda seed, seconds: None)  # they need the higher levels
+def test_exactly_once_holds_with_closed_and_evicted_sessions_and_lost_replies():
     wanted = {"session-closed", "session-expired", "reply-dropped", "command-repeated"}
     reached = set()
     for seed in range(100, 300):
-        simulation = Simulation(seed, seconds=5)
-        if simulation.deploys is not None:  # a release of level 2 has no schemas
-            simulation.close()
-            continue
-        result = simulation.run()
+        result = Simulation(seed, seconds=5).run()
         assert result.violation is None, result.replay
         reached |= set(result.situations)
         if wanted <= reached:
