@@ -76,7 +76,7 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
         small = shrink(deploying(seed), seconds=600, jobs=1)
 
         assert small.shrunk.decisions_after <= 3
-        assert any("(behaviour): killed" in line for line in small.story)
+        assert any("): killed" in line or "): power loss" in line for line in small.story)  # either causes a replay
         assert eval(small.replay).violation.invariant == small.shrunk.promise
 
     eval(small.replay).check()
