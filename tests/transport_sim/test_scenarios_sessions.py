@@ -6,6 +6,7 @@ from quorate import Simulation
 from quorate.raft.machines.session_commands import close, in_session, register, set_limits
 from quorate.raft.machines.session_table import APPLIED, EXPIRED, INVALID, SessionLimits
 from tests.support.scenario import Scenario
+from tests.support.seeds import reach_all
 
 pytestmark = pytest.mark.contract("C5")
 
@@ -87,13 +88,11 @@ def test_client_cannot_set_session_limits_through_an_older_leader():
 
 @pytest.mark.contract("C1")
 @pytest.mark.long
+@pytest.mark.recorded_seed
 def test_exactly_once_holds_with_closed_and_evicted_sessions_and_lost_replies():
     wanted = {"session-closed", "session-expired", "reply-dropped", "command-repeated"}
-    reached = set()
-    for seed in range(100, 300):
-        result = Simulation(seed, seconds=5).run()
-        assert result.violation is None, result.replay
-        reached |= set(result.situations)
-        if wanted <= reached:
-            return
-    pytest.fail(f"no run has come to {wanted - reached}")
+
+    def situations_of(seed):
+        return Simulation(seed, seconds=5).run().check().situations
+
+    reach_all(wanted, situations_of, range(100, 300), record="every end of a session")
