@@ -30,7 +30,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.scheduler import Scheduler
 from quorate.transport_sim.world.stored_disk import StoredDisk
 from tests.support.scenario import Scenario
-from tests.support.seeds import first_run, first_seed
+from tests.support.seeds import first_seed
 
 CONFIGURATION = Configuration(("n1",))
 
@@ -480,8 +480,29 @@ def test_checker_follows_a_disk_that_falls_back_from_an_unfinished_install(monke
     fallbacks, fell_back = [], Durability.fell_back
     monkeypatch.setattr(Durability, "fell_back", lambda *args: fallbacks.append(fell_back(*args)))
 
-    # About one run in a thousand gets here, which is too rare to search for.
-    first_run(lambda seed: Simulation(seed, nodes=5, seconds=6), lambda _: fallbacks, seeds=[700268])
+    def falls_back(seed):
+        """Crash a follower at a random point of an install, and corrupt the snapshot if its old log is intact."""
+        with Scenario(seed=seed, storage="real", snapshot_entries=4, snapshot_tail_entries=0) as cluster:
+            cluster.elect("n1")
+            late = cluster.host("n3")
+            cluster.isolate("n3")
+            cluster.run(2 * cluster.election_timeout_ms)
+            for _ in range(12):
+                cluster.propose()
+                cluster.run(10)
+            late.disk.interrupt(RENAME, RandomSource(seed).unit(), late.crash)
+            cluster.heal()
+            cluster.run_until(lambda: late.actor is None, what="the crash")
+            files = late.disk.files
+            found = recovery.recover(files)
+            if found.is_cut_short:
+                snapshot = max(found.snapshots)
+                names = [name for name in files.names() if files.size(name)]
+                late.disk.rot((names.index(snapshot) + 0.5) / len(names))
+            late.start()
+        return fallbacks
+
+    first_seed(falls_back, range(200))
 
 
 @pytest.mark.parametrize(
