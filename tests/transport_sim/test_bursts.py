@@ -43,4 +43,4 @@ def test_run_reports_what_its_burst_finds(monkeypatch):
     violation = Simulation(seed, 1, seconds=SECONDS_PER_BURST, only=()).run().violation
 
     assert violation.invariant == "A3"
-    assert violation.message.startswith("in a burst of results, the budget")
+    assert violation.message.startswith("a drill failed, which is not traced: in a burst of results, the budget")

@@ -163,7 +163,8 @@ def test_member_may_refuse_an_edited_class_after_a_committed_write_was_lost(monk
 
     monkeypatch.setattr(Deploys, "_may_refuse", record)
     monkeypatch.setattr(Deploys, "_start_mistake", fork)
-    simulate = partial(Simulation, nodes=1, seconds=6)  # a replica with peers would fetch their state instead
+    # A replica with peers would fetch their state instead.
+    simulate = partial(Simulation, nodes=1, seconds=6, sync="interval(100)")
 
     first_run(simulate, lambda _: any(forked), (seed for seed in range(1000) if simulate(seed).deploys))
 
