@@ -2,7 +2,6 @@
 
 from quorate import Simulation
 from quorate.transport_sim.world.rng import RandomSource
-from tests.workloads import WORKLOADS, simulation
 
 CLUSTER_SECONDS = 6
 CLUSTER_PERIOD = 5  # every fifth mixed run is a cluster run
@@ -42,6 +41,8 @@ def cluster(seed):
 
 def service(seed):
     """Return a run of embedded members in worker processes, with one of the mixes of workloads."""
+    from tests.workloads import WORKLOADS, simulation  # slow to import, and each planted bug has its own process
+
     apps, offset = divmod(seed, APPS_PERIOD)
     leaders, companions = MIXES[(seed - apps - 1) % len(MIXES)] if offset else ("workers apps", "")
     rng = RandomSource(seed).fork("companions")

@@ -95,7 +95,7 @@ def survey(edits, family, seeds):
     hit = set()
     builtins.__probe__ = hit.add
     sys.meta_path.insert(0, EditedModules(edited(edits)))
-    import_module("tests.seeds")
+    import_module("tests.workloads")
     at_import = set(hit)
     runs = []
     for seed in seeds:
