@@ -38,4 +38,4 @@ def run_bursts(seed: int, seconds: float) -> None:
         try:
             burst(RandomSource(seed, name=f"burst {number}"))
         except InvariantError as error:
-            raise InvariantError(error.invariant, f"in a burst of {name}, {error.message}") from error
+            raise InvariantError(error.invariant, f"in a burst of {name}, {error.message}", error.place) from error
