@@ -40,7 +40,7 @@ class State:
         begins, ends: its signals.
         when: whether a signal in `begins` counts.
         holds: whether it is in progress on a host, for a state whose signals do not tell. Each of `begins` then
-            starts it anew.
+            starts it again.
         counterpart: the field of the signal that names the other member in it. The default is the receiver of a
             message, or else the leader.
         awaits: the work or the messages whose delay prolongs it.

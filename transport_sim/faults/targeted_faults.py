@@ -457,7 +457,7 @@ class TargetedFaults(FaultSource):
             self._fill_disks(leader)
 
     def _stall_restore(self, host: Host) -> Steps:
-        """Offer the leadership, and then a new seat as a voter, to a member whose restore stands still."""
+        """Offer the leadership, and then a new seat as a voter, to a member whose restore has stalled."""
         delay_work(self._cluster, host, Work.MACHINE, self._lasts_us(13, 14))
         self._reserve(self._rng.pick((2, 12)))  # the leader may get the time to give up on the new voter
         yield 0.5

@@ -309,7 +309,8 @@ class CheckedStore:
     def apply(self, command: bytes) -> Result:
         """Apply a command and check its result."""
         meaning = self._oracle.meanings[command]
-        self._is_new |= meaning == FIRST_COMMAND and self.expected.revision <= 1 and not self.expected.items
+        if meaning == FIRST_COMMAND and self.expected.revision <= 1 and not self.expected.items:
+            self._is_new = True
         if self.now_ms >= self._oracle.level_7_from_ms and self.expected.is_level_5:
             self.__quorate_level__(7)
         result = self.store.apply(command)
@@ -319,7 +320,8 @@ class CheckedStore:
         # Once per new state is enough, because replicas compare their encoded results.
         if self._number == known:
             self._check_encoding(result)
-        self._has_uncounted |= not self.expected.revision and bool(self.expected.items)
+        if not self.expected.revision and self.expected.items:
+            self._has_uncounted = True
         self._check_usage()
         self._probe()
         return result

@@ -86,7 +86,8 @@ class StoreBurst:
     def step(self) -> None:
         rng = self._rng
         self._now_ms += rng.pick((0, 0, 1, 20, 50, 101))
-        self._was_reset |= not self._replica.expected.is_level_5
+        if not self._replica.expected.is_level_5:
+            self._was_reset = True
         self._replica.__quorate_level__(self._level)
         self._replica.pass_time(self._now_ms)
         self._replica.due_ms()

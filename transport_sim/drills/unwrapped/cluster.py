@@ -241,7 +241,8 @@ class UnwrappedCluster:
         now_us = self.scheduler.now_us
         if not isinstance(message, Heartbeat | HeartbeatEcho):
             self.active_us = now_us
-            self.hosts[message.sender].has_asked |= type(message) is PreVoteRequest
+            if type(message) is PreVoteRequest:
+                self.hosts[message.sender].has_asked = True
         if type(message) is MachineNote and not message.asks and self._faults and self.rng.happens(0.3):
             self._stall(self.hosts[receiver])
         if type(message) is not TimeoutNow or now_us > self._stalled_us:
