@@ -359,9 +359,9 @@ class Leader(Role):
                     break
                 if progress.state == REPLICATE and first > last and not self.commit_notice.is_due(now):
                     break
-                key = (first, follower in node.configuration.witnesses)
+                key = (first, last, follower in node.configuration.witnesses)
                 if key not in made:
-                    made[key] = self._append(first, last, key[1])
+                    made[key] = self._append(*key)
                 append, size_bytes = made[key]
                 progress.sent(first - 1 + len(append.entries), size_bytes, log.commit_index, now, self.round)
                 node.outbox.send(follower, append)
@@ -371,9 +371,13 @@ class Leader(Role):
 
     def sendable_to(self, follower: str) -> int:
         """Return the index of the last entry that a follower may be sent now."""
-        if follower in self.node.configuration.witnesses:
-            return self.witness_mode.limit()
-        return self.node.log.last_index
+        node = self.node
+        last = self.witness_mode.limit() if follower in node.configuration.witnesses else node.log.last_index
+        if node.log.commit_index < self.first_index and not node.configuration.votes(follower):
+            # An old leader's log may promote this learner. If the learner got ahead and this leader failed, it would
+            # deny that member a vote without being able to campaign itself (contract E4).
+            return min(last, node.log.commit_index)
+        return last
 
     def _send_chunk(self, follower: str, progress: Progress, now: int) -> None:
         """Request the follower's next snapshot chunk from storage; a new transfer uses the newest snapshot."""

@@ -5,6 +5,7 @@ from statistics import median
 
 import pytest
 
+from quorate.raft.changes import VOTER, Change
 from quorate.raft.errors import NotLeader
 from quorate.raft.messages import (
     Append,
@@ -232,6 +233,31 @@ def test_member_with_a_lower_term_and_longer_log_is_electable():
 
     assert cluster.leader == "b"
     assert cluster.term > 9
+
+
+@pytest.mark.contract("E4")
+def test_learner_does_not_block_the_election_of_a_voter_whose_log_promotes_it():
+    cluster = Cluster(learners="l")
+    cluster.elect("b")
+    cluster.change("b", Change("l", VOTER))
+    while not cluster.nodes["b"].configuration.votes("l"):
+        cluster.deliver(*cluster.in_flight()[0])
+    cluster.partition("acl")
+    cluster.restart("b")
+
+    # c elects a, which reaches only the learner before it fails.
+    cluster.now += 2 * ELECTION_TIMEOUT_MS
+    cluster.tick("a")
+    while cluster.role("a") != "leader":
+        cluster.deliver(*cluster.in_flight()[0])
+    cluster.partition("al")
+    cluster.settle()
+    cluster.crash("a")
+
+    cluster.heal()
+    cluster.run_until_leader(timeouts=20)
+
+    assert cluster.leader == "b"
 
 
 # E5

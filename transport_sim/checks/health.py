@@ -40,7 +40,7 @@ class Reign:
 
     Attributes:
         round: the last observed round of heartbeats.
-        last_index: the leader's last log index as of that round.
+        last_index, commit_index: those of the leader's log as of that round.
         configuration: the leader's configuration as of its last batch.
         answers: the responses of bound members in this batch that the checker has not counted yet.
         answered: the followers whose responses the leader handles in this batch.
@@ -50,6 +50,7 @@ class Reign:
         self.term = term
         self.round = 0
         self.last_index = 0
+        self.commit_index = 0
         self.configuration: Configuration | None = None
         self.followers: dict[str, Follower] = {}
         self.answers: list[AppendAccepted | SnapshotReceived] = []
@@ -124,6 +125,7 @@ class Health:
             if id != host.id and id not in node.configuration.witnesses and not leading.progress[id].has_lost:
                 self._check(host, reign, id)
         reign.last_index = node.log.last_index
+        reign.commit_index = node.log.commit_index
 
     def _take_answers(self, host: Host, reign: Reign) -> None:
         now_ms = host.node.now
@@ -147,7 +149,10 @@ class Health:
         follower = reign.followers.get(id)
         if follower is None:
             follower = reign.followers[id] = Follower(now_ms)
-        if follower.match_index >= reign.last_index or Exemption.INSTALLING.covers(self._installs(id)):
+        # A learner gets only committed entries until the first commit of the term (E4).
+        gets_all = host.node.configuration.votes(id) or host.node.log.term_at(reign.commit_index) == reign.term
+        offered = reign.last_index if gets_all else reign.commit_index
+        if follower.match_index >= offered or Exemption.INSTALLING.covers(self._installs(id)):
             follower.advanced_ms = now_ms
         if not follower.is_stuck and now_ms - follower.advanced_ms >= self._grace_ms:
             raise InvariantError(

@@ -278,6 +278,8 @@ class LeaderRules:
         fits = len(ahead) < config.window_messages and sum([size for _, size in ahead]) < config.window_bytes
         self._require(fits, "R5", "exceeds the window of {}", receiver)
         peer.in_flight = [*ahead, (last, size_bytes)]
+        if node.log.commit_index < min(last, self._first_index):
+            self._require(node.configuration.votes(receiver), "E4", "lets the learner {} overtake the voters", receiver)
         witnesses = node.configuration.witnesses
         if receiver in witnesses:
             self._require(all(entry.kind != COMMAND for entry in entries), "M8", "sends commands to a witness")
