@@ -203,7 +203,7 @@ class Node:
             TooManyReads: too many reads are pending.
         """
         now = self.pass_time(now)
-        if self.id in self.configuration.witnesses:
+        if self.identity.is_witness or self.id in self.configuration.witnesses:
             raise ReadFailed("a witness has no state machine; read at another member")
         ticket = self.reads.add(by_lease, now)
         self.role.wake(now)

@@ -6,6 +6,8 @@ from quorate.raft.entries import CONFIGURATION, Entry
 from quorate.raft.errors import ReadFailed, TooManyReads
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Append, AppendAccepted, Heartbeat, HeartbeatEcho, HigherTerm, ReadReply, ReadRequest
+from quorate.raft.node import Node
+from quorate.raft.ready import Restored
 from tests.raft.cluster import Cluster
 from tests.raft.member import ELECTION_TIMEOUT_MS, Member, leading, only
 
@@ -434,6 +436,13 @@ def test_a_witness_serves_no_read():
 
     with pytest.raises(ReadFailed, match="a witness has no state machine"):
         member.read()
+
+
+def test_a_witness_serves_no_read_while_it_joins():
+    node = Node("w", None, restored=Restored(is_witness=True))
+
+    with pytest.raises(ReadFailed, match="a witness has no state machine"):
+        node.read(0)
 
 
 # Whole clusters
