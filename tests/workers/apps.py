@@ -17,6 +17,7 @@ from quorate.raft.machines import kv_commands
 from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.typed.requests import Declared
 from tests.workers import drills, tick_drills
 from tests.workers.app import App
@@ -110,6 +111,10 @@ class Apps(Workload):
         self.is_drilling = False
 
     def drill(self, drill):
+        with _named(drill):
+            self._drill(drill)
+
+    def _drill(self, drill):
         service = self.service
         (site,) = service.deployed_sites
         while len(site.workers) < 2:
@@ -125,7 +130,8 @@ class Apps(Workload):
             self.recover(6)
             self._use(service.step_rng.pick(site.workers))
         except QuorateError as error:
-            raise InvariantError("H9", f"in the drill {drill.__name__}, a call raises {error!r}") from error
+            raise InvariantError("H9", f"a call raises {error!r}") from error
+        service.run(0)  # for the checks that have just failed
         self._check_log()
         if self.log.lines:
             raise InvariantError("H2", f"a member logs without a cause: {self.log.lines[0]}")
@@ -230,7 +236,19 @@ class Apps(Workload):
 
     def epilogue(self):
         if "membership" in self.service.plan.kinds:
-            drills.leave(self, self.service.step_rng.pick(self.service.deployed_sites))
+            with _named(drills.leave):
+                drills.leave(self, self.service.step_rng.pick(self.service.deployed_sites))
+
+
+@contextmanager
+def _named(drill):
+    """Have any failure of a block say in which drill it has happened."""
+    try:
+        yield
+    except Exception as error:
+        broken = without_user(as_violation(error))
+        message = f"in the drill {drill.__name__}, {broken.message}"
+        raise InvariantError(broken.invariant, message, broken.place) from error
 
 
 def _unwrapping(decode):
