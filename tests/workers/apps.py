@@ -19,7 +19,7 @@ from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.typed.requests import Declared
-from tests.workers import drills, tick_drills
+from tests.workers import copy_drills, drills, lifecycle_drills, owner_drills, tick_drills
 from tests.workers.app import App
 from tests.workers.audit import why_untrue
 from tests.workers.program import INTERVAL_S, NEWS, Program
@@ -27,7 +27,7 @@ from tests.workers.schedules import START_MS, TTL_S
 from tests.workers.threads import simulated_threads
 from tests.workers.user_log import UserLog
 
-DRILLS = [*drills.DRILLS, *tick_drills.DRILLS]
+DRILLS = [*lifecycle_drills.DRILLS, *owner_drills.DRILLS, *copy_drills.DRILLS, *tick_drills.DRILLS]
 DRILL_GROUPS = 5  # which rotate through the seeds
 WRITE_S = 0.04
 MAX_SLOW_WRITES = 8  # in a row, since one may meet a snapshot

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.workers import drills
+from tests.workers import lifecycle_drills
 from tests.workers.apps import DRILL_GROUPS, DRILLS, Apps
 from tests.workers.releases import First
 from tests.workers.scripts import scripted
@@ -16,7 +16,7 @@ def test_member_stops_after_a_close_has_given_up_on_its_blocked_thread():
         (apps,) = service.workloads
 
         with apps.drilling():
-            apps.drill(drills.stall_a_close)
+            apps.drill(lifecycle_drills.stall_a_close)
 
 
 @pytest.mark.long

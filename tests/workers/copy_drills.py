@@ -1,0 +1,121 @@
+"""Drills for the copies of the state in attached processes (H9). See `apps.py`."""
+
+from functools import partial
+from unittest.mock import patch
+
+from quorate.member.sharing import attachment, copies
+from tests.workers import drills
+from tests.workers.drills import add, attached, pick, until_copied
+
+DRILLS = []
+drill = partial(drills.drill, drills=DRILLS)
+
+
+@drill("pause")
+def slow_a_restore(apps, site):
+    """A slow restore queues few chunks, and needs one snapshot however the log is compacted."""
+    service = site.service
+    holder = site.holder
+    holder.call(holder.member.put, "large", bytes(8000))
+    with (
+        patch.object(copies, "MESSAGE_BYTES", 200),
+        patch.object(attachment, "MAX_QUEUED_BYTES", 400),
+    ):
+        for _ in range(25):
+            add(holder)
+        app = site.start()
+        with patch.object(app.loop, "in_thread", partial(_slowly, app)):
+            service.expect("H9", lambda: not app.process.attachment._download and f"{app} gets no snapshot", 1)
+            service.run(0.1)
+        queued = len(app.process.attachment._download._chunks)
+        app.require("H9", queued < 15, f"queues {queued} chunks")
+        for _ in range(25):
+            add(holder)
+        service.expect("H9", lambda: not app.process.attachment.readable and f"the copy of {app} lags", 2)
+    served = _served(app)
+    app.require("H9", served._feed._number == 1, f"needs {served._feed._number} snapshots")
+    app.kill()
+    service.run(0.05)
+    holder.require("H9", served._feed is None, f"keeps entries for {app}, which is gone")
+    holder.call(holder.member.delete, "large")
+
+
+def _served(app):
+    """Return an attached app as its owner sees it."""
+    (served,) = [each for each in app.site.holder.process.owner.attached if each._pipe.peer_pid == app.pid]
+    return served
+
+
+async def _slowly(app, function):
+    await app.loop.sleep(1)
+    return function()
+
+
+@drill("disk-error")
+def corrupt_a_copy(apps, site):
+    app = attached(site)
+    until_copied(site)
+    with apps.log.expecting("H9", "has diverged"):
+        app.process.attachment.copy.machine.inner.count += 100
+        add(site.holder)
+        site.service.run(1)
+    _check_has_no_copy(app)
+    old = site.holder
+    old.close()
+    site.service.expect("H10", lambda: old.is_alive and f"{old} has not closed", 4)
+    apps.recover(3)
+    until_copied(site)  # it tries again with the next owner
+
+
+@drill("disk-error")
+def fail_restores(apps, site):
+    """A process tries a second snapshot, but no third."""
+    restore = copies.Copy.restore
+    until_copied(site)
+    for times in (1, 2):
+        errors = [MemoryError()] * times
+
+        def fail(copy, chunks, errors=errors):
+            if errors:
+                raise errors.pop()
+            restore(copy, chunks)
+
+        logged = times - 1
+        with patch.object(copies.Copy, "restore", fail), apps.log.expecting("H9", "be restored", logged, logged):
+            app = site.start()
+            site.service.run(2)
+        if logged:
+            _check_has_no_copy(app)
+        else:
+            app.require("H9", app.process.attachment.readable, "has no copy after one failed restore")
+        app.close()
+
+
+@drill("disk-error")
+def fail_a_snapshot(apps, site):
+    until_copied(site)
+
+    def damaged():
+        yield b"x"
+        raise OSError("bad sector")
+
+    snapshot = site.host.node.snapshots.newest
+    answer = pick(site, [(MemoryError(), None), *[(None, (snapshot, damaged()))] * bool(snapshot)])
+    with (
+        patch.object(site.runtime.node, "request_snapshot", lambda _, reply: reply(*answer)),
+        apps.log.expecting("H9", "cannot be saved"),
+    ):
+        app = site.start()
+        site.service.run(1)
+    _check_has_no_copy(app)
+    app.close()
+
+
+def _check_has_no_copy(app):
+    site = app.site
+    with app.within("H9", 0.1, "a local read at the owner"):
+        total = app.call(app.member.local.share, 1)
+    app.require("H9", total == site.host.machine.inner.count, f"reads a total of {total}")
+    app.require("H9", app.process.attachment.copy is None, "keeps a copy that has failed")
+    app.require("H9", app.call(app.member._state.recent_store, 5) is None, "has a store without a copy")
+    app.require("H9", _served(app)._feed is None, "gets entries without a copy")

@@ -1,0 +1,271 @@
+"""Drills for starts, forks and closes, and for calls, jobs and callbacks (H1 to H7, H12, H14). See `apps.py`."""
+
+from contextlib import contextmanager
+from functools import partial
+from itertools import pairwise
+from unittest.mock import patch
+
+from quorate.actors.errors import AlreadyRunning
+from quorate.actors.storage.real_disk import DirectoryInUse
+from quorate.member import launcher, lifecycle
+from quorate.member.errors import MemberClosed, MemberNotReady, MemberNotStarted
+from quorate.raft.errors import ReadFailed, UsageError
+from quorate.transport_zmq.errors import CannotListen
+from tests.workers import drills
+from tests.workers.drills import (
+    attached,
+    job_holder,
+    kill_others,
+    outsider,
+    paused,
+    pick,
+    stalled,
+)
+from tests.workers.program import NEWS
+from tests.workers.releases import First
+
+DRILLS = []
+drill = partial(drills.drill, drills=DRILLS)
+
+
+@contextmanager
+def releasing_everything(app):
+    """Require that a block leaves nothing of an app's member behind."""
+    site = app.site
+    app.call(app.member.incr, NEWS)
+    session = app.process.core.session._session.id
+    yield
+    app.check_released()
+    app.require("H7", app.program.lead is None, "has not waited for its job")
+    site.service.run(0.3)
+    app.require("H11", app not in site.roster, "is still in the roster")
+    site.service.expect("H1", lambda: session in site.host.sessions._table._sessions and f"{app} has a session", 2)
+
+
+@drill("rolling-restart")
+def restart(apps, site):
+    service = site.service
+    for app in (attached(site), site.holder):
+        with releasing_everything(app), app.within("H1", 2.5, "its close"):
+            app.call(app.close_member)
+        app.require("H2", len(app.threads) <= 1, f"keeps the threads {[each.name for each in app.threads]}")
+        with outsider(site, app.fork()) as child:
+            child.process = child.lifecycle.process  # for its exit
+            child.call(child.check_is_down, MemberNotStarted)
+        service.run(1)
+        with patch.object(app.loop, "call_after", wraps=app.loop.call_after) as timers:
+            service.run(1.1)
+        app.require("H2", not timers.called, "sets timers after its close")
+        app.call(app.reopen)
+        apps.recover(3)
+
+
+@drill("rolling-restart")
+def exit_interpreter(apps, site):
+    site.start()
+    for app in (attached(site), site.holder):
+        apps.recover(2.5)
+        with releasing_everything(app), app.within("H2", 3, "its exit"):
+            app.call(app.run_exit_handlers)
+        app.vanish()
+
+
+@drill("rolling-restart")
+def fork(apps, site):
+    parent = pick(site, site.workers)
+    unused = parent.fork()
+    unused.call(unused.member.close)
+    unused.call(unused.check_is_down, MemberNotStarted)
+
+    child = parent.fork()
+    site.started.append(child)
+    child.spawn(partial(child.member.local_store.get, NEWS))  # two threads race for the first use
+    with child.within("H9", 1, "its first use"):
+        child.require("H9", child.call(lambda: child.member.ready), "is not ready at its first use")
+    child.require("H9", child.call(child.program.publish), "cannot write")
+    site.service.run(2)
+    apps.recover(1)
+    if pick(site, (True, False)):
+        child.call(child.open)
+        child.forked_from = None  # it is no mere helper any more
+        apps.recover(3)
+    parent.close()
+
+
+@drill("rolling-restart")
+def visit_as_guest(apps, site):
+    with outsider(site, is_guest=True) as guest:
+        member = guest.member
+        guest.require("H14", guest.call(lambda: member.failure) is None, "fails before its first use")
+        guest.require("H14", not guest.pipes, "connects before its first use")
+        guest.require("H14", guest.call(lambda: member.ready), "is not ready at its first use")
+        for _ in range(2):
+            guest.require("H14", guest.call(guest.program.publish), "cannot write")
+            with guest.raising("H14", UsageError, "guest"):
+                guest.call(member.leave)
+            apps.recover(2)
+            guest.call(guest.close_member)
+            guest.call(guest.reopen)
+    with outsider(site, is_guest=True, is_bare=True) as guest:
+        guest.call(guest.open)
+        guest.call(guest.close_member)
+        guest.call(guest.program.declare)
+        guest.require("H14", not guest.pipes, "connects without a use")
+
+
+@drill("rolling-restart")
+def make_typos(apps, site):
+    app = pick(site, site.workers)
+    member = app.member
+    stranger = next(each for each in site.workers if each is not app).member
+
+    async def on_loop(_):
+        pass
+
+    mistakes = {
+        "use member.calls.add": lambda: member.local.add,
+        "use member.local_store.get": lambda: member.local.get,
+        "no query 'shar'": lambda: member.local.shar,
+        "add is not one of": lambda: member.on_change(First.add),
+        "this member's queries": lambda: member.on_change(stranger.local_store.get, NEWS),
+        "decorates a function": lambda: member.on_change(First.share, 1)(None),
+        "has no event loop": lambda: member.on_change(First.share, 1)(on_loop),
+        "while_leader": lambda: member.while_leader(on_loop),
+        "no other schedule": lambda: member.every(1)(app.program.report),
+    }
+    for words, mistake in mistakes.items():
+        with app.raising("H2", UsageError | AttributeError, words):
+            app.call(mistake)
+
+
+@drill("partition")
+def delay_a_name(apps, site):
+    service = site.service
+    for ending in ("resolves", "times out", "is cancelled"):
+        resolves_s = service.now_s() + (0.3 if ending == "resolves" else 9)
+        with (
+            patch.object(lifecycle, "resolve", lambda _, at_s=resolves_s: service.now_s() > at_s),
+            apps.log.expecting("H1", "waits for its name"),
+            outsider(site) as app,
+            app.within("H1", 0.8, f"a name that {ending}", at_least=0.2),
+        ):
+            wait = partial(app.call, app.lifecycle.wait_for_name)
+            if ending == "resolves":
+                wait(None)
+                wait(0)
+                continue
+            if ending == "is cancelled":
+                app.host_loop.call_after(0.2, partial(app.spawn, app.member.close))
+            with app.raising("H1", CannotListen if ending == "times out" else MemberClosed):
+                wait(0.8)
+
+
+@drill("rolling-restart")
+def outlast_the_close(apps, site):
+    """A job and a callback ignore a close, and still run when the member starts again."""
+    app = job_holder(site.service)
+    kill_others(app)
+    apps.recover(2)
+    app.program.lingers_s = 8.5
+    app.call(app.member.incr, NEWS)
+    site.service.expect("H5", lambda: not app.program.is_in_callback and "the callback is not called", 1)
+    site.service.run(0.1)
+    with (
+        apps.log.expecting("H6", "Program.job is still running", 1, 2),
+        apps.log.expecting("H5", "Program.on_news is still running"),
+        app.within("H1", 10, "its close", at_least=6),
+    ):
+        app.call(app.close_member)
+    app.program.lingers_s = 0
+    app.call(app.reopen)
+    apps.log.discard("no process that declares it has claimed it")
+
+
+@drill("crash")
+def fail_a_job(apps, site):
+    service = site.service
+    for app in service.workers:
+        app.program.failures_s = []
+        app.program.wanted_failures = 4
+    old = job_holder(service)
+    old.call(old.close_member)
+    old.call(old.reopen)
+    apps.recover(4)
+    for app in service.workers:
+        app.program.wanted_failures = 0
+        pauses = [later - earlier for earlier, later in pairwise(app.program.failures_s)]
+        is_backing_off = all(later > 1.5 * earlier > 0.05 for earlier, later in pairwise(pauses))
+        app.require("H6", is_backing_off, f"restarts its job after {pauses} s")
+
+
+@drill("rolling-restart")
+def move_a_job(apps, site):
+    """A reloader's child gets the job, and gives it back. Each waits for the other's, unless that one is silent."""
+    service = site.service
+    parent = job_holder(service)
+
+    def wait_for_job(app, at_least):
+        with app.within("H12", at_least + 2, "the start of its job", at_least=at_least):
+            service.expect("H12", lambda: not app.program.has_tenure and f"no job starts in {app}", 6)
+
+    parent.program.lingers_s = 2.3
+    with apps.log.expecting("H6", "Program.job is still running"):
+        child = parent.site.start(reloader=parent)
+        wait_for_job(child, 2.3)
+    parent.program.lingers_s = 0
+    with stalled(child):
+        wait_for_job(parent, service.timeout_s / 2)
+    wait_for_job(child, 0)
+    child.program.lingers_s = 0.8
+    child.close()
+    wait_for_job(parent, 0.8)
+
+
+@drill("pause")
+def stall_a_restart(apps, site):
+    """Local reads fail at once in a member that has not caught up since it started."""
+    for old in site.workers:
+        old.kill()
+    site.service.run(0)
+    with outsider(site, start_timeout=10) as app:
+        with (
+            patch.object(launcher, "assemble", side_effect=DirectoryInUse(site.host.id)),
+            app.raising("H1", DirectoryInUse),
+        ):
+            app.call(app.open)
+        app.require("H11", app not in site.roster and site.holder is None, "keeps the directory after a failed start")
+    app = site.start()
+    with paused(site, 1):
+        with app.within("H4", 0, "a local read"), app.raising("H4", ReadFailed, "has not caught up"):
+            app.call(app.member.local_store.get, NEWS)
+        with app.within("H1", 0.7, "a timeout of 0.5 s", at_least=0.5), app.raising("H1", MemberNotReady):
+            app.call(app.member.wait_until_ready, 0.5)
+        app.require("H9", app.member.staleness_s is None, "has a staleness before it has caught up")
+
+
+@drill("pause")
+def stall_a_close(apps, site):
+    """A close gives up on a blocked thread. The member still stops once that thread runs again."""
+    app = attached(site)
+    with stalled(app):
+        with apps.log.expecting("H1", "did not stop within"):
+            app.call(app.close_member)
+        with app.raising("H1", AlreadyRunning):
+            app.call(app.member.start)
+    site.service.run(0.5)
+    app.call(app.reopen)
+    for words in ("is still running", "does not answer"):
+        apps.log.discard(words)
+
+
+@drill("pause")
+def stall_the_node(apps, site):
+    """Calls time out while the node does not run, and patient ones succeed afterwards."""
+    app = site.holder
+    member = app.member
+    app.call(member.incr, NEWS)
+    with paused(site, 4.5):
+        patient = [app.spawn(partial(call, NEWS, timeout=20)) for call in (member.get, member.incr)]
+        with app.within("H3", 3.9, "a call with a timeout of 3 s"), app.raising("H3", Exception):
+            app.call(partial(member.incr, NEWS, timeout=3))
+    site.service.expect("H3", lambda: any(each.is_alive() for each in patient) and "a call has not returned", 8)

@@ -1,0 +1,227 @@
+"""Drills for the choice of the process that runs a member, and for its absence (H9 to H11). See `apps.py`."""
+
+from functools import partial
+from unittest.mock import patch
+
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
+from quorate.actors.storage.real_disk import DirectoryInUse
+from quorate.member import metrics
+from quorate.member.errors import MemberFailed, MemberNotReady
+from quorate.member.sharing import owner
+from quorate.raft.errors import OutcomeUnknown, ReadFailed, UsageError
+from quorate.transport_zmq.errors import CannotListen
+from quorate.typed.errors import NeedsVersion
+from tests.workers import drills
+from tests.workers.drills import HELD_UP, attached, kill_others, outsider, paused, stalled, until_copied
+from tests.workers.program import NEWS
+from tests.workers.releases import First, Second, Third
+
+DRILLS = []
+drill = partial(drills.drill, drills=DRILLS)
+
+
+@drill("crash")
+def take_over(apps, site):
+    app = attached(site)
+    old = site.holder
+    until_copied(site)
+    old.kill()
+    with app.within("H4", 0, "a local read during a takeover"):
+        app.call(app.member.local_store.get, NEWS)
+    site.service.expect("H10", lambda: site.holder in (None, old) and "no process has taken over", 0.04)
+    app.require("H9", app.member.staleness_s is not None, "forgets its staleness in a takeover")
+    with app.within("H10", site.service.timeout_s, "a write during a takeover"):
+        app.call(app.member.incr, NEWS, 1)
+
+
+@drill("rolling-restart")
+def refuse_a_process(apps, site):
+    refusals = {
+        "cannot share": patch.object(owner, "VERSION", owner.VERSION + 1),
+        "the limit": patch.object(owner, "MAX_ATTACHED", len(site.workers) - 1),
+        "of its own": patch.dict(site.keywords, name="other", peers={"other": site.host.address}),
+    }
+    for words, cause in refusals.items():
+        with cause, outsider(site) as app:
+            with app.within("H9", 0.1, "a refusal"), app.raising("H9", DirectoryInUse, words):
+                app.call(app.open)
+            app.check_released()
+
+
+@drill("crash")
+def keep_the_ports(apps, site):
+    """A dying owner keeps its ports for a while. The successor's socket then fails for a while."""
+    service = site.service
+    app = attached(site)
+    kill_others(app)
+    busy = CannotListen(site.host.address, "in use", "wait")
+    with patch.object(app.process.launcher, "launch", side_effect=busy) as launch:
+        service.run(0.05)
+        with app.raising("H10", Unavailable, "no process ran"):
+            app.call(app.lifecycle.leave, Deadline(1.5))
+        app.require("H1", not (app.member.ready or app.member.is_leader), "is ready without an owner")
+    app.require("H10", launch.call_count < 100, f"tries {launch.call_count} launches")
+    service.expect("H10", lambda: site.holder is None and "no process has taken over", 0.3)
+    with outsider(site, start_timeout=5) as late:
+        cause = f"(pid {app.pid}): no files"
+        with (
+            patch.object(late.rendezvous, "connect", side_effect=OSError("no files")),
+            apps.log.expecting("H11", cause),
+        ):
+            late.spawn(late.open)
+            service.run(2.5)
+            late.require("H11", cause in late.member.why_not_ready, f"says that {late.member.why_not_ready}")
+        service.expect("H9", lambda: late.is_starting and f"{late} has not started", 3)
+        late.call(late.close_member)
+
+
+@drill("pause")
+def stall_the_owner(apps, site):
+    app = attached(site)
+    holder = site.holder
+    pid = f"(pid {holder.pid})"
+    until_copied(site)
+    app.require("H9", app.call(metrics.scrape, app.process) is not None, "gets no metrics from its owner")
+    with outsider(site, start_timeout=5, is_bare=True) as reader:
+        reader.call(reader.open)
+        with (
+            apps.log.expecting("H11", f"{pid} does not answer", len(site.workers) - 1, 9),
+            stalled(holder),
+            paused(site, 6.2),
+        ):
+            reader.spawn(partial(_read_in_vain, reader, pid))
+            with app.raising("H11", OutcomeUnknown | Unavailable, pid):
+                app.call(app.member.get, NEWS, 1)
+            app.require("H11", apps.log.count(pid), "does not log why its call has failed")
+            app.require("H9", app.call(metrics.scrape, app.process) is None, "gets metrics from a stalled owner")
+            app.require("H9", not app.process.attachment._scrapes, "keeps a scrape that has timed out")
+            with (
+                outsider(site, start_timeout=3) as late,
+                late.within("H1", 3.5, "a start that fails", at_least=3),
+                late.raising("H11", MemberNotReady, pid),
+            ):
+                late.call(late.open)
+            with app.within("H4", 0, "a local read"):
+                app.call(app.member.local_store.get, NEWS)
+            app.require("H11", pid in (app.member.why_not_ready or ""), f"says that {app.member.why_not_ready}")
+            for each in site.workers:
+                member = each.member
+                each.require("H1", not (member.ready or member.is_leader), "is ready or leads beside a stalled owner")
+                each.require("H9", member.staleness_s > 5, f"reports a staleness of {member.staleness_s} s")
+        site.service.run(0.5)
+        reader.call(reader.member.local_store.get, NEWS)
+        reader.call(reader.close_member)
+
+
+def _read_in_vain(app, words):
+    for seconds in (6.1, 0):  # only the first read waits
+        with app.within("H4", seconds, "a local read that fails"), app.raising("H4", ReadFailed, words):
+            app.member.local_store.get(NEWS)
+
+
+@drill("rolling-restart")
+def deploy_a_query(apps, site):
+    service = site.service
+    old = site.workers
+    site.release = Third
+    new = site.start()
+    pids = ", ".join(f"pid {each.pid}" for each in old)
+    apps.recover(2)
+    with apps.log.expecting("H11", pids), new.raising("H11", NeedsVersion, pids):
+        new.call(new.member.local.is_even)
+    for app in old:
+        app.host_loop.call_after(0.2, app.close)
+    new.call(new.member.local.is_even)
+    apps.recover(6)
+
+    site.release = First
+    child = site.start(reloader=new)
+    service.expect("H11", lambda: site.holder is not child and "a reloader keeps the member from its child", 2.5)
+    apps.recover(4)
+    site.start()
+    new.close()
+    child.close()
+    apps.log.discard(HELD_UP)
+
+
+@drill("rolling-restart")
+def deploy_under_a_master(apps, site):
+    """A master has time to replace its last worker. The latest release then takes over, and the master goes last."""
+    service = site.service
+    master = site.holder
+    master.is_master = True
+    old = [each for each in site.workers if each is not master]
+    site.release = Third
+    shell = site.start()
+    site.release = Second
+    new = site.start()
+    site.release = First
+    service.run(1.2)
+    shell.kill()
+    for app in old:
+        app.kill()
+    with new.within("H11", 4, "a takeover from a master", at_least=0.9):
+        service.expect("H11", lambda: site.holder is not new and f"{new} has not taken over", 5)
+    apps.recover(4)
+
+    launches = site.launches
+    new.is_master = True
+    service.run(1.3)
+    new.require("H11", site.launches == launches, "passes the member on to another master without workers")
+    new.kill()
+    with master.within("H11", 1.5, "a takeover with code that has been replaced", at_least=0.9):
+        service.expect("H11", lambda: site.holder is not master and f"{master} has not taken over", 2)
+    site.start()
+    master.close()
+    apps.log.discard(HELD_UP)
+
+
+@drill("crash")
+def refuse_replaced_settings(apps, site):
+    """A process whose edition has been replaced outlives a failed takeover, and recovers with the next owner."""
+    service = site.service
+    old = site.holder
+    kill_others(old)
+    site.options = 1
+    new = site.start(reloader=old)
+    service.expect("H11", lambda: site.holder is not new and f"{new} has not taken over", 1)
+    service.run(0.3)
+    with (
+        patch.object(old.process.launcher, "launch", side_effect=UsageError("refused")),
+        apps.log.expecting("H11", "waits for a process with its latest code"),
+    ):
+        new.kill()
+        service.run(1.6)
+    old.call(old.check_is_down, MemberFailed)
+    new = site.start()
+    apps.recover(4)
+    old.require("H11", old not in site.roster, "would take over again")
+    site.options = 0
+    site.start()
+    new.close()
+    apps.recover(4)
+    apps.log.discard(HELD_UP)
+
+
+@drill("rolling-restart")
+def forget_a_shell(apps, site):
+    """Of two new releases, the later one takes over, even if it is slower."""
+    service = site.service
+    old = site.workers
+    site.options = 1
+    shell = site.start()
+    site.options = 2
+    new = site.start()
+    site.options = 0
+    service.run(0.5)
+    with stalled(new):
+        for app in old:
+            app.kill()
+        service.run(0.5)
+    service.expect("H11", lambda: site.holder is not new and f"{site.holder} runs the member instead of {new}", 0.3)
+    shell.kill()
+    site.start()
+    new.close()
+    apps.recover(6)
+    apps.log.discard(HELD_UP)
