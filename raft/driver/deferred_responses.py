@@ -48,5 +48,6 @@ def is_idle_echo(node: "Node", message: object) -> bool:
         and message.round == progress.echoed_round + 1 == leader.round
         and message.commit == progress.match_index == node.log.last_index
         and message.feature_level == progress.feature_level
+        and not leader.reconfiguration.ticket  # a membership change waits to hear from its voters
         and node.transfer is None
     )

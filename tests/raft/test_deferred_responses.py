@@ -3,8 +3,9 @@
 import pytest
 
 from quorate import Simulation
+from quorate.raft.changes import REMOVED, Change
 from quorate.raft.driver.deferred_responses import can_defer
-from quorate.raft.messages import AppendAccepted
+from quorate.raft.messages import AppendAccepted, HeartbeatEcho
 from tests.raft.member import leading
 
 
@@ -46,6 +47,22 @@ def test_acknowledgement_of_a_successor_wakes_the_leader():
     member.acknowledge("b")
     member.transfer("c")
     assert not can_defer(member.node, acknowledgement(member, "c"))
+
+
+@pytest.mark.contract("O3")
+def test_heartbeat_response_that_a_membership_change_awaits_wakes_the_leader():
+    member = leading()
+    member.acknowledge("bc")
+    node = member.node
+
+    def response():
+        return HeartbeatEcho("b", node.term, node.leading.round, node.log.last_index)
+
+    node.step(response(), node.now)
+    node.change_membership([Change("c", REMOVED)], node.now)
+    node.ready()
+
+    assert not can_defer(node, response())
 
 
 @pytest.mark.parametrize("seed", range(1, 21))
