@@ -26,6 +26,7 @@ class Exemption(Enum):
     WILD_CLOCK = "lease reads if clocks jump, and the exclusion of lock holders if they jump or drift far"
     VOLATILE_DISK = "restarts without a replacement, if disks never sync"
     UNSYNCED_ENTRY = "the checks of a single history, once a power loss has dropped a committed entry"
+    AMNESIA = "the checks of a single history, in the drills that roll disks back or empty most of them"
     FULL_AT_START = "a start on a full disk, after a failed sync or without the space that the log keeps back"
     END_OF_LOG = "truncating or replacing the newest segment, and deleting it after a crash"
     SMALL_SEGMENT = "segments below 8 KiB with a typed machine"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from quorate.raft.changes import Change
 from quorate.raft.config import Config
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.session_table import SessionLimits
@@ -154,6 +155,13 @@ class Drill:
         """Send a request whose last argument is its callback."""
         call = Call(self)
         server.host.tell(kind(*arguments, call))
+        return call
+
+    def change(self, server: Server, part: str, priority: int | None = None) -> Call:
+        """Ask the leader to give a member this part."""
+        call = Call(self)
+        change = Change(server.host.id, part, incarnation=server.host.disk.incarnation, priority=priority)
+        self.leader.host.change([change], call)
         return call
 
     def isolate(self, server: Server) -> None:

@@ -9,8 +9,8 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.transport_sim.world.rng import RandomSource
 
-from . import compaction, mistakes, overload, requests, sharing, stops
-from .drill import Drill
+from . import amnesia, compaction, fitness, mistakes, overload, requests, sharing, stops
+from .drill import TIMEOUT_MS, Drill
 from .journal import Journal, Revised
 
 PERIOD = 40  # the seeds beyond the list have no drill
@@ -47,6 +47,15 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "other machines": (partial(mistakes.other_machines, name="Ledger"), {"snapshot_entries": 1}),
     "other machines than the store": (partial(mistakes.other_machines, name="KeyValue"), {}),
     "levels of events": (mistakes.other_levels, {}),
+    "a stalled voter": (fitness.stalled_voter, {"nodes": 3}),
+    "an outdated newcomer": (fitness.outdated_newcomer, {"nodes": 2}),
+    "a late transfer": (fitness.late_transfer, {"nodes": 3}),
+    "an endless restore": (fitness.endless_restore, {"nodes": 3, "snapshot_entries": 1}),
+    "a slow favourite": (fitness.slow_favourite, {"nodes": 3}),
+    "an absent favourite": (fitness.absent_favourite, {"nodes": 3}),
+    "an empty majority": (amnesia.empty_majority, {"nodes": 3}),
+    "a stale copy": (amnesia.stale_copy, {"nodes": 3, "lease_promise_ms": TIMEOUT_MS}),
+    "a lost commit": (amnesia.lost_commit, {"nodes": 3}),
 }
 """The function of each drill, and the arguments of its `Drill`."""
 

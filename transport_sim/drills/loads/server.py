@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from itertools import chain
 from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from quorate.actors.machine_stack import build_stack
 from quorate.actors.storage.transfers import StoredContent
@@ -25,6 +25,8 @@ BUDGET_MS = 5  # of a batch
 MAX_LATE_CALLS = 2  # each kind of work may take one step in a batch that is over its budget
 NEVER = 1 << 30
 
+_Kind = TypeVar("_Kind")
+
 
 class Save(NamedTuple):
     """The start of a snapshot, with the time that the member had spent on commands until then."""
@@ -39,6 +41,7 @@ class Server:
     """Runs a host's node, and stands in for its transport, observer, storage and state lock.
 
     Attributes:
+        config: that of the next node.
         call_ms: how long the machine takes for a command or a query.
         save_ms: how much longer than usual it takes to store a snapshot.
         chunk_ms: how long it takes to read a chunk of a stored snapshot.
@@ -52,6 +55,7 @@ class Server:
 
     def __init__(self, cluster: Cluster, host: Host) -> None:
         self.host = host
+        self.config = cluster.setting.config
         self.call_ms = 0
         self.save_ms = 0
         self.chunk_ms = 0
@@ -83,8 +87,8 @@ class Server:
     def start(self) -> None:
         host = self.host
         setting = self._cluster.setting
-        restored = host.load(setting.configuration)
-        node = Node(host.id, setting.configuration, setting.config, restored, self._rng.between(0, NEVER), host.now_ms)
+        known = None if host.joins else setting.configuration
+        node = Node(host.id, known, self.config, host.load(known), self._rng.between(0, NEVER), host.now_ms)
         parts = {"new_store": attrgetter("side"), "wall": host.wall, "notes": host.notes, "make_spare": host.new_spare}
         stack = build_stack(node, self._new_machine(), setting.limits, **parts)  # type: ignore[arg-type]
         assert stack.sessions is not None
@@ -101,6 +105,12 @@ class Server:
 
     def crash(self) -> None:
         """Do nothing: the node is the whole program."""
+
+    def sent_of(self, kind: type[_Kind]) -> list[_Kind]:
+        return [message for _, message in self.sent if isinstance(message, kind)]
+
+    def events_of(self, kind: type[_Kind]) -> list[_Kind]:
+        return [event for event in self.events if isinstance(event, kind)]
 
     def _new_machine(self) -> Any:
         machine: Any = self.host.new_machine()

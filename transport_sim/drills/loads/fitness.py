@@ -1,0 +1,161 @@
+"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L3, M4, M10, M17, R5)."""
+
+from dataclasses import replace
+
+from quorate.raft.changes import LEARNER, REMOVED, VOTER
+from quorate.raft.driver.requests import LINEARIZABLE, Read
+from quorate.raft.errors import MemberTooOld, NotCaughtUp, SilentVoters, TransferFailed, TransferRefused
+from quorate.raft.events.observer import TransferBegun
+from quorate.raft.messages import Append, Message, PreVoteRequest, TimeoutNow
+
+from .drill import HEARTBEAT_MS, PROMPT_MS, START_MS, TIMEOUT_MS, Call, Drill
+from .server import Server
+
+NOTICED_MS = TIMEOUT_MS + HEARTBEAT_MS + PROMPT_MS  # a leader looks at its timeouts once a heartbeat
+
+
+def stalled_voter(drill: Drill) -> None:
+    """A voter that answers heartbeats but stores nothing does not count towards a new majority until it recovers."""
+    drill.start()
+    victim, other = drill.rng.shuffle(drill.followers)
+    _stall(drill, victim, NOTICED_MS)
+    change = drill.change(other, drill.rng.pick((LEARNER, REMOVED)))
+    drill.refused([change], SilentVoters, "M17", "a change that needs a stalled disk", NOTICED_MS)
+    drill.require(vars(change.error)["member"] == victim.host.id, "M17", f"{change.error!r} blames a healthy voter")
+    drill.start()
+    drill.succeeded([drill.change(other, REMOVED)], "M17", "a change after the disk has recovered")
+
+
+def outdated_newcomer(drill: Drill) -> None:
+    """A new member with an old release stays a learner, and can be promoted once it is upgraded."""
+    drill.start()
+    (newcomer,) = drill.followers
+    host = newcomer.host
+    drill.succeeded([drill.change(newcomer, REMOVED)], "M1", "a removal")
+    host.crash()
+    host.lose_disk()
+    drill.run(PROMPT_MS)
+    level = drill.config.feature_level
+    supported = drill.rng.between(1, level - 1)
+    newcomer.config = drill.config.replaced(feature_level=supported)
+    host.start()
+    addition = drill.change(newcomer, VOTER)
+    drill.refused([addition], MemberTooOld, "M10", "a voter with an old release")
+    facts = {"member": host.id, "level": level, "supported": supported}
+    drill.require(vars(addition.error) == facts, "O2", f"{addition.error!r} does not report {facts}")
+    drill.expect(lambda: host.actor is None, "M10", "stopping an old release")
+    drill.run(PROMPT_MS)
+    promotion = drill.change(newcomer, VOTER)  # the leader must not go by the last report
+    newcomer.config = drill.config
+    host.start()
+    drill.succeeded([promotion], "M10", "a promotion after an upgrade", 2 * NOTICED_MS)
+
+
+def late_transfer(drill: Drill) -> None:
+    """The messages of a failed transfer arrive late, when its target is no longer fit to lead."""
+    drill.start()
+    target, other = drill.rng.shuffle(drill.followers)
+    order = _fail_transfer(drill, target)
+    drill.run(TIMEOUT_MS)
+    expired = target.sent_of(PreVoteRequest)[-1]
+    _expect_ignored(drill, other, expired, "after its pre-vote has expired")
+
+    _mute(drill, target)
+    target.host.receive(order)
+    drill.run(PROMPT_MS)
+    drill.cluster.network.heal()
+    request = target.sent_of(PreVoteRequest)[-1]
+    drill.require(request != expired, "L3", "a second attempt to take over continues a pre-vote that has expired")
+    drill.succeeded([drill.change(target, LEARNER)], "M1", "a demotion")
+    drill.run(PROMPT_MS)
+    _expect_ignored(drill, other, request, "as a learner")
+    _expect_ignored(drill, target, order, "as a learner")
+
+    drill.succeeded([drill.change(target, VOTER)], "M4", "a promotion", NOTICED_MS)
+    _stall(drill, target, 2 * PROMPT_MS)
+    _expect_ignored(drill, target, order, "with a stalled disk")
+
+
+def endless_restore(drill: Drill) -> None:
+    """A member has the whole log, but its restore hangs. It can neither take over nor be promoted."""
+    drill.start()
+    target = drill.rng.pick(drill.followers)
+    order = _fail_transfer(drill, target)
+    target.host.crash()
+    target.host.restoring_us = 1000 * 1000 * START_MS
+    target.host.start()
+    drill.run(HEARTBEAT_MS + PROMPT_MS)
+    _expect_ignored(drill, target, order, "during a restore")
+    drill.refused([_transfer(drill, target)], TransferRefused, "N7", "a transfer to a member without a state")
+    drill.succeeded([drill.change(target, LEARNER)], "M1", "a demotion")
+    drill.refused([drill.change(target, VOTER)], NotCaughtUp, "M4", "a voter without a state", START_MS)
+
+
+def slow_favourite(drill: Drill) -> None:
+    """A follower's disk grows slower. It gets each entry only once, and leads only when it is fast again."""
+    drill.start()
+    leader = drill.leader
+    favourite = drill.rng.pick(drill.followers)
+    disk = favourite.host.disk
+    speed = disk.speed
+    leader.sent.clear()
+    for write_ms in drill.config.retry_ms - 2 * PROMPT_MS, TIMEOUT_MS - 2 * PROMPT_MS:
+        disk.speed = replace(speed, least_us=1000 * write_ms)
+        drill.write()
+        drill.run(write_ms - PROMPT_MS)
+        drill.ask(leader, Read, None, LINEARIZABLE)  # the heartbeat responses are an occasion to resend
+        drill.run(2 * PROMPT_MS)
+    copies = sum(len(append.entries) for append in leader.sent_of(Append))
+    drill.require(copies == 4, "R5", f"two followers get {copies} copies of two entries, although none was lost")
+    drill.succeeded([drill.change(favourite, VOTER, priority=1)], "E12", "a change of priority")
+    drill.run(NOTICED_MS)
+    drill.require(not leader.events_of(TransferBegun), "E12", "a leader hands over to a member with a slow disk")
+    disk.speed = speed
+    drill.expect(lambda: drill.cluster.leader() is favourite.host, "E12", "a transfer by priority", START_MS)
+
+
+def absent_favourite(drill: Drill) -> None:
+    """The time for which a follower was cut off does not count against its disk."""
+    drill.start()
+    favourite = drill.rng.pick(drill.followers)
+    _mute(drill, favourite)
+    drill.succeeded([drill.change(favourite, VOTER, priority=1)], "E12", "a change of priority")
+    drill.run(2 * TIMEOUT_MS)
+    drill.cluster.network.heal()
+    drill.expect(lambda: drill.cluster.leader() is favourite.host, "E12", "a transfer by priority", TIMEOUT_MS)
+
+
+def _stall(drill: Drill, follower: Server, remaining_ms: int) -> None:
+    """Hold up a write until the disk counts as stalled, and for `remaining_ms` after this returns."""
+    follower.host.disk.freeze(1000 * (PROMPT_MS + NOTICED_MS + remaining_ms))
+    drill.write()
+    drill.run(NOTICED_MS)
+
+
+def _mute(drill: Drill, server: Server) -> None:
+    drill.cluster.network.cut = {(server.host.id, other.host.id) for other in drill.servers if other is not server}
+
+
+def _transfer(drill: Drill, target: Server) -> Call:
+    call = Call(drill)
+    drill.leader.host.transfer(target.host.id, call)
+    return call
+
+
+def _fail_transfer(drill: Drill, target: Server) -> TimeoutNow:
+    """Let a transfer fail because nobody hears its target, and return the order that the target got."""
+    _mute(drill, target)
+    drill.refused([_transfer(drill, target)], TransferFailed, "L3", "a transfer to a mute member", NOTICED_MS)
+    drill.run(PROMPT_MS)
+    drill.cluster.network.heal()
+    return drill.leader.sent_of(TimeoutNow)[-1]
+
+
+def _expect_ignored(drill: Drill, receiver: Server, late: Message, when: str) -> None:
+    def campaigns() -> object:
+        return [(server.host.node.term, server.sent_of(PreVoteRequest)) for server in drill.servers]
+
+    before = campaigns()
+    receiver.host.receive(late)
+    drill.run(PROMPT_MS)
+    drill.require(campaigns() == before, "L3", f"a member tries to take over {when}")
