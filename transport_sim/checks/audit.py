@@ -10,7 +10,7 @@ from typing import Any
 from quorate.raft.changes import Change
 from quorate.raft.driver.requests import STALE
 from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
-from quorate.raft.errors import NotLeader, StorageFailed
+from quorate.raft.errors import NotLeader, ReadFailed, StorageFailed
 from quorate.raft.events.observer import (
     CampaignWon,
     Event,
@@ -89,7 +89,7 @@ class Audit:
         if not host.node.configuration.members:
             self._unconfigured.add(host.id)
         self._reports[host.id] = Reports(host)
-        if host.id in self._answers and host.program is None:  # a program's callers may have died with it
+        if host.id in self._answers:
             self._answers[host.id].check_stopped()
         self._answers[host.id] = Answers(host.id)
         self._ages.started(host)
@@ -180,6 +180,8 @@ class Audit:
             return reply if host.actor is None else self._evidence.read(host, consistency, reply)
 
         def answered(error: Exception | None, result: object) -> None:
+            if host.is_witness and not (isinstance(error, ReadFailed) or host.node.yield_reason):
+                raise InvariantError("M8", f"the witness {host.id} answers a stale read with {error or result!r}")
             if error is None:
                 if not isinstance(result, tuple):
                     raise InvariantError("L5", f"{host.id} answers a stale read without its age: {result!r}")

@@ -65,11 +65,11 @@ class Contact:
     def overrun_us(self, moment_ms: int, allowed_ms: int) -> int:
         """Return how much more than `allowed_ms` truly passes from the last contact until a time on the leader's clock.
 
-        The election counts as contact. A clock that was set back gains that time, since no member can notice (E9).
+        The election counts as contact.
         """
         host = self._host
         since_us = max(self.confirmed_us(host.node.configuration), self._elected_us)
-        allowed_us = host.lasts_us(allowed_ms + host.clock.set_back_ms) + ROUNDING_US
+        allowed_us = host.clock.may_last_us(allowed_ms) + ROUNDING_US
         return host.clock.when_us(moment_ms) - since_us - allowed_us
 
     def check(self, leader: Leader) -> None:

@@ -89,7 +89,7 @@ class Health:
         follower.is_stuck = event.stuck
         since_ms = follower.matched_ms
         progress = leading.progress[event.follower]
-        if progress.has_lost:
+        if Exemption.IRREGULAR_FOLLOWER.covers(progress.has_lost):
             return  # the follower lost entries, so the leader counts its acknowledgements late
         if event.follower in reign.answered and progress.advanced_ms == host.node.now:
             return  # the leader reported the follower, then handled its response in the same batch
@@ -120,9 +120,8 @@ class Health:
         if leading.round == reign.round:
             return
         reign.round = leading.round
-        for id in node.configuration.members:
-            # Witnesses get entries only on demand, and members that lost entries are reported separately.
-            if id != host.id and id not in node.configuration.witnesses and not leading.progress[id].has_lost:
+        for id, progress in leading.progress.items():
+            if not Exemption.IRREGULAR_FOLLOWER.covers(id in node.configuration.witnesses or progress.has_lost):
                 self._check(host, reign, id)
         reign.last_index = node.log.last_index
         reign.commit_index = node.log.commit_index

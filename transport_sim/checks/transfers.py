@@ -51,7 +51,7 @@ class Transfers:
     def begun(self, host: Host, event: TransferBegun) -> None:
         until_us = None
         if not Exemption.FROZEN_PROCESS.covers(host.program is not None or host.is_paused):
-            lasts_us = host.lasts_us(self._timeout_ms + host.clock.set_back_ms)
+            lasts_us = host.clock.may_last_us(self._timeout_ms)
             until_us = host.clock.true_us + lasts_us + TURN_DELAY_US + ROUNDING_US
         self._begun[host.id] = Begun(event.term, event.target, host.node.now + self._timeout_ms, until_us, host.changes)
 

@@ -30,6 +30,7 @@ from quorate.raft.machines.session_commands import STORE_LEVEL
 from quorate.raft.machines.side_store import FIRST_QUOTA_BYTES
 from quorate.raft.machines.snapshot_reader import Reader
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import MACHINES
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.small_limits import with_limits
@@ -596,7 +597,8 @@ class CheckedWatcher:
             is_full = len(found) == limits.MAX_REPORTED or sum(sizes) >= limits.MAX_REPORTED_BYTES
             if not found and (pending or self._is_known_quiet(state.checkpoints[-2:])):
                 raise self._violation("gets a progress response that it does not need")
-            if len(found) < len(pending) and not is_full and not self._replica.jumps:
+            has_jumped = any(to >= start for to in self._replica.jumps)
+            if len(found) < len(pending) and not (is_full or Exemption.REPLACED_HISTORY.covers(has_jumped)):
                 raise self._violation(f"gets only {found}, although more would fit")
             if self._flags & PREVIOUS and any(is_last is None for *_, is_last in found):
                 raise self._violation("gets previous values from before they were recorded")

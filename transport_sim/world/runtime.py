@@ -12,6 +12,7 @@ from pykka._envelope import Envelope
 from quorate.actors.runtime.references import BareRef
 from quorate.raft.driver.actor import RaftActor, Tick
 
+from .exemptions import Exemption
 from .scheduler import Scheduler
 
 
@@ -219,6 +220,12 @@ class SimClock:
     def lasts_us(self, milliseconds: int) -> int:
         """Return how much virtual time passes while the clock advances by `milliseconds`."""
         return milliseconds * 1_000_000_000 // self._rate_ppm
+
+    def may_last_us(self, milliseconds: int) -> int:
+        """Like `lasts_us`, for a timeout. A clock that was set back prolongs it, and no member can notice."""
+        if Exemption.CLOCK_SET_BACK.covers(self.set_back_ms):
+            milliseconds += self.set_back_ms
+        return self.lasts_us(milliseconds)
 
     def reading_ms(self, true_us: int) -> int:
         """Return what the clock will show at a virtual time, unless it jumps."""
