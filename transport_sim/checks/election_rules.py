@@ -157,6 +157,7 @@ class ElectionRules:
             self._require(is_new_term or step.vote is None, "E1", "votes twice in term {}", node.term)
             self._require(is_up_to_date, "S4", "votes for a log that ends before its (term, index) {}", step.log_end)
             self._forbid("votes", None if message.transfer else self._objection(is_sticky=False))
+            self._require(type(node.role) is Follower, "E7", "campaigns against the candidate that it has voted for")
             self._check_timer_restarted()
         elif type(step.role) is type(node.role) is Follower and node.vote != message.sender:
             is_kept = node.role.timer_start_ms == step.role.timer_start_ms
@@ -169,8 +170,14 @@ class ElectionRules:
                 step.owed[message.sender, wire.VoteReply] = "E2"
 
     def on_refusal(self, message: wire.WrongIncarnation | wire.NotMember) -> None:
-        if message.bound != self._node.identity.incarnation:
-            self._refusing.add(message.sender)
+        node = self._node
+        if message.bound == node.identity.incarnation:
+            return
+        self._refusing.add(message.sender)
+        if node.eligibility.bootstrapper is not None:
+            abstains = type(node.role) is Follower and node.eligibility.may_have_lost_disk
+            self._require(abstains, "M12", "stays in the election, although a peer rejects its disk")
+            self._require(node.eligibility.bootstrapper.deadline is not None, "M12", "will never ask that peer again")
 
     # Campaigning
 

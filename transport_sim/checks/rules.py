@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from quorate.raft import messages as wire
+from quorate.raft.driver.actor import Tick
 from quorate.raft.driver.requests import ProposeAll, TransferLeadership
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.node import Node
@@ -45,6 +46,7 @@ class Rules:
         self._follower = follower = FollowerRules(step)
         self._leader: LeaderRules | None = None
         self._durable_term = node.term
+        self._has_input = False  # whether this batch has handled more than its timer
         self._proposals = 0  # commands that await a reply
         self._read_request = 0  # the number of the last one sent
         self._read_request_ms = 0  # when it was last sent
@@ -71,6 +73,7 @@ class Rules:
         """Pass a mailbox message to the node's `receive`, and check what it does."""
         step, kind = self._step, type(message)
         step.message = message
+        self._has_input |= kind is not Tick
         must_wake = kind in _WAKING and self._elections.is_quiescent()
         if kind in _FROM_LEADER:
             self._follower.prepare(message)
@@ -179,11 +182,14 @@ class Rules:
             is_apart = not self._has_new_reads or self._node.reads.are_fresh
             step.require(is_apart, "L1", "adds new reads to a request that the leader may have confirmed already")
         else:
+            if kind is wire.VoteRequest and not self._has_input:
+                step.require(step.role.name == "candidate", "E2", "asks for votes in a campaign that it has given up")
             self._elections.sent(receiver, message)
 
     def batch_ended(self) -> None:
         node, step = self._node, self._step
         self._end_step()
+        self._has_input = False
         if self._leader is not None:
             self._leader.batch_ended()
         elif self._proposals:

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from quorate.raft.config import Config
-from quorate.raft.entries import NOOP, Entry
-from quorate.raft.errors import InvalidConfig, InvalidRestore
+from quorate.raft.entries import CONFIGURATION, NOOP, Entry
+from quorate.raft.errors import InvalidConfig, InvalidRestore, ProgramTooOld
 from quorate.raft.membership import Configuration
 from quorate.raft.node import Node
 from quorate.raft.ready import Restored
@@ -37,6 +37,7 @@ def try_false_starts(node: Node) -> None:
     _try(node, Configuration, members, _wrong_members(node.configuration.voters), InvalidConfig)
     _try(node, Node, {"id": node.id, "configuration": None}, _wrong_arguments(node), InvalidConfig)
     _try(node, start, data, _wrong_data(node, data["entries"]), InvalidRestore)
+    _try(node, start, data, _later_data(data["entries"]), ProgramTooOld)
     if snapshot is not None:  # as after a crash between storing a leader's snapshot and dropping the old log
         ready = start(term=node.term, snapshot=snapshot).ready()
         if ready is None or ready.write is None or ready.write.base != (snapshot.index, snapshot.term):
@@ -87,3 +88,9 @@ def _wrong_data(node: Node, entries: tuple[Entry, ...]) -> Iterator[Arguments]:
     yield from ({"term": last.term - 1}, {"term": float(node.term)}, {"vote": 7})
     yield {"entries": (), "base": (last.index + 1, last.term)}
     yield {"entries": (), "base": (0, 0), "snapshot": None, "term": 0, "vote": node.id}
+
+
+def _later_data(entries: tuple[Entry, ...]) -> Iterator[Arguments]:
+    """Yield a log that a later release has continued, in a format of its own (contract M10)."""
+    last = entries[-1]
+    yield {"entries": (*entries, Entry(last.index + 1, last.term, CONFIGURATION, b"8:level 99?", last.stamp_ms))}

@@ -50,6 +50,13 @@ def _variants(node: Node, message: Message) -> Iterator[tuple[str, str, Message]
         return
     if node.role.leader != message.sender or not _is_news(node, message):
         return
+    yield (
+        "M21",
+        "a message from a copy of itself",
+        _edited(message, sender=node.id, incarnation=node.identity.incarnation),
+    )
+    if isinstance(message, Heartbeat) and node.configuration.feature_level >= 6:
+        yield "M12", "a new leader that names no cluster", _edited(message, term=node.term + 1, cluster=0)
     for rival in sorted(bound.keys() - {node.id, message.sender})[:1]:
         yield "S1", "a second leader's message", _edited(message, sender=rival, incarnation=bound[rival])
     if isinstance(message, Append):
