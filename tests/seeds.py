@@ -32,6 +32,9 @@ MIXES = (
     ("workers apps increments", ""),
     ("releases", PROGRAMS),
 )
+# The rest of the 40 seeds repeat the first rows, but with other drills.
+SECOND_DRILLS = {"canaries": "handovers", "stalls": "successions", "outages": "windows"}
+MIXES += tuple((SECOND_DRILLS.get(leaders, leaders), companions) for leaders, companions in MIXES[:16])
 
 
 def cluster(seed):

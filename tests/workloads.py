@@ -13,6 +13,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
 from tests.deploys.drills import Canaries, Drill, Heals, Outages, Stalls
 from tests.deploys.rollouts import Releases
+from tests.deploys.scenes import Handovers, Successions, Windows
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
 from tests.workers.apps import Apps
@@ -43,6 +44,9 @@ WORKLOADS = {
         Stalls,
         Outages,
         Heals,
+        Handovers,
+        Successions,
+        Windows,
         Lives,
         Replicas,
     )

@@ -52,8 +52,13 @@ class Drill(Releases):
             site.keywords["release"] = str(release)
         super()._restart(releases, stop)
 
-    def _edited(self, edit):
-        release = self._current.edited(edit, len(self._releases) + 1)
+    def _edited(self, *edits):
+        release = self._current
+        for edit in edits:
+            release = release.edited(edit, len(self._releases) + 1)
+        return self._known(release)
+
+    def _known(self, release):
         self._releases[release.machine] = release
         return release
 

@@ -18,6 +18,7 @@ from quorate.transport_sim.world.host import REAL
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED, POWER_LOSS, RELOADED
 from tests.deploys.history import History, Report
 from tests.deploys.onlooker import Onlooker
+from tests.deploys.replica_rules import enforce_rules
 from tests.deploys.shop import EDITS, Release
 from tests.deploys.signals import Signals
 from tests.deploys.troubles import Troubles
@@ -79,6 +80,7 @@ class Releases(Workload):
         self._ledger = Ledger("shop")
         self._load_rng = service.rng.fork("load")
         service.ledgers.append(self._ledger)
+        enforce_rules(service)
 
     @property
     def _rng(self):

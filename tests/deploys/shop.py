@@ -50,6 +50,13 @@ QUERY = """
     def {name}(self) -> tuple[int, int, int, dict[str, int]]:
         return {view}, len(self.trail), sum(each[2] for each in self.trail), dict({counts})
 """
+MIGRATE = """
+    version = 2
+
+    def migrate(self, before):
+        if self.trail[-1][0] == "audit":
+            raise ValueError("an audit is in progress")
+"""
 MAX_ALARM_MS = 900
 EDITS = ("pay", "pay", "tip", "tip", "ring", "refactoring", "field", "changed query", "new query")
 
@@ -63,6 +70,7 @@ class Release:
         style: changes the bytecode, and nothing else.
         fields: added lists, to which every command and alarm appends the length of the trail.
         view: a constant that the queries return.
+        migrates: whether it has a `migrate` that fails just after an audit. It must not reach all replicas.
     """
 
     number: int = 1
@@ -73,6 +81,7 @@ class Release:
     fields: tuple[str, ...] = ()
     queries: tuple[str, ...] = ("report",)
     view: int = 1
+    migrates: bool = False
 
     def __str__(self):
         return f"release {self.number}"
@@ -84,13 +93,14 @@ class Release:
     @property
     def code(self):
         """All that its commands and alarms can reach."""
-        return self.pay, self.tip, self.ring, self.style, self.fields
+        return self.pay, self.tip, self.ring, self.style, self.fields, self.migrates
 
     def edited(self, edit, number):
-        """Return the release with this number, after one of the `EDITS`."""
+        """Return the release with this number, after one of the `EDITS` or a migration."""
         changes = {
             "refactoring": {"style": number},
             "field": {"fields": (*self.fields, f"field{number}")},
+            "migration": {"migrates": True},
             "changed query": {"view": number},
             "new query": {"queries": (*self.queries, f"report{number}")},
         }
@@ -107,6 +117,7 @@ class Release:
         )
         counts = ", ".join(f"{name}=len(self.{name})" for name in self.fields)
         source += "".join(QUERY.format(name=name, view=self.view, counts=counts) for name in self.queries)
+        source += MIGRATE if self.migrates else ""
         names = {"__name__": "shop"}
         exec(source, names)
         return names["Shop"]

@@ -6,7 +6,7 @@ from unittest.mock import patch
 import msgpack
 
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.typed.releases import healing, in_force, rollout, switching
+from quorate.typed.releases import fitness, healing, in_force, rollout, switching
 from tests.deploys.onlooker import step_of
 
 MESSAGES = ("ReleaseNote", "StateRequest", "StateChunk", "SchemaNote")
@@ -31,11 +31,12 @@ class Signals:
         self._sites = sites
         self._lines = []
         self._index = 0
+        self._last_step = b""
         self._replays = 0  # committed seals that adopt what other code has replayed
         self._noted_s = 0.0
         self._overheard = service.cluster.overheard
         service.cluster.overheard = self._overhear
-        for module in (healing, in_force, rollout, switching):
+        for module in (fitness, healing, in_force, rollout, switching):
             service.enter_context(patch.object(module, "logger", self))
 
     def info(self, message, *arguments):
@@ -59,6 +60,10 @@ class Signals:
             self._index += 1
             if step_of(entry := log.entry(self._index)) == "seal":
                 self._check_seal(*msgpack.unpackb(entry.data[1:])[1:])
+            if step_of(entry):
+                if step_of(entry) == "switch" and entry.data == self._last_step:
+                    raise InvariantError("T5", f"entry {self._index} repeats the last switch")
+                self._last_step = entry.data
 
     def _check_seal(self, mark_index, state, results, is_fence, replayed_by, base_index):
         if is_fence:
@@ -93,6 +98,7 @@ class Signals:
             and (status["code"] != status["own_code"]) == (site in others)
             and (site in others or not status["provisional"])
             and bool(status["waits_for"]) == bool(status["mixed_s"]) == bool(others)
+            and all(each["label"] != "" for each in (status, *status["others"].values()))
             and status["switches"] == sum(before != after for before, after in pairwise(codes))
         )
         return None if is_true else f"{site.host.id} reports {status}"

@@ -12,6 +12,7 @@ from quorate.typed.releases.switching import Switching
 from quorate.typed.safety.replay_check import ReplayCheck
 from tests.deploys.drills import Canaries, Heals, Outages, Stalls
 from tests.deploys.rollouts import STOPS, Releases
+from tests.deploys.scenes import Handovers, Successions, Windows
 from tests.deploys.shop import EDITS
 from tests.deploys.troubles import MOMENTS
 from tests.support.seeds import first_find
@@ -42,7 +43,7 @@ def test_more_cases():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("drill", [Canaries, Stalls, Outages, Heals])
+@pytest.mark.parametrize("drill", [Canaries, Stalls, Outages, Heals, Handovers, Successions, Windows])
 def test_drill(drill):
     assert seen_in([0], drill)["writes"]
 

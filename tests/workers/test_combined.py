@@ -10,6 +10,7 @@ from quorate.runtime import assembly
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.replay.users_runs import UsersRecipe, shrink
 from tests.deploys.deploys import Deploys
+from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.support.seeds import first_seed
 from tests.workers.programs import Calls, Jobs
@@ -40,8 +41,8 @@ def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_depl
 @pytest.mark.parametrize("seed", range(2))
 def test_all_workloads_together(seed):
     # Each of these needs the machine or the hosts to itself.
-    apart = "releases", "canaries", "stalls", "heals", "outages", "visitors", "replicas", "apps", "untyped"
-    workloads = [each for name, each in WORKLOADS.items() if name not in apart]
+    apart = "visitors", "replicas", "apps", "untyped"
+    workloads = [each for name, each in WORKLOADS.items() if name not in apart and not issubclass(each, Releases)]
     Simulation(seed, 3, seconds=3, workloads=workloads).run().check()
 
 

@@ -1,0 +1,348 @@
+"""Drills without load or random delays, so that each step of a switch can be timed (contract T4, T5).
+
+Each scene begins and ends with one release on all replicas, and the seed decides their order.
+"""
+
+from contextlib import contextmanager
+from dataclasses import replace
+from unittest.mock import patch
+
+from quorate import MemberFailed
+from quorate.actors.errors import SchemaDiffers
+from quorate.raft.changes import LEARNER, REMOVED, Change
+from quorate.raft.errors import ChangeInProgress, InvalidChange
+from quorate.raft.members.releases import ReleaseNote
+from quorate.raft.members.state_transfer import StateChunk
+from quorate.raft.messages import TimeoutNow
+from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.cluster_setting import MODEL
+from quorate.transport_sim.world.network import NetworkConditions
+from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED
+from tests.deploys.drills import Drill, status_of
+
+PROMPT = 0.15  # in election timeouts: several round trips and snapshots, but less than the period of reports
+SOON = 25  # likewise, where elections or restarts take most of the time
+LATENCY_US = 100
+SNAPSHOT_ENTRIES = 6
+
+
+class Scenes(Drill):
+    """Plays each of `_scenes` with the leader and the other replicas. Times are in election timeouts."""
+
+    @classmethod
+    def prepare(cls, plan, rng):
+        super().prepare(plan, rng)
+        plan.busy = 0
+        plan.storage = MODEL
+        plan.config["max_entry_bytes"] = 4000
+        plan.config["snapshot_chunk_bytes"] = 1 << 18
+
+    def _drill(self):
+        service = self.service
+        service.cluster.setting.sliced_work = 0
+        service.network.network_conditions = NetworkConditions(usual_us=LATENCY_US)
+        self._is_gentle = False
+        for scene in self._rng.shuffle(self._scenes()):
+            service.log(f"scene: {scene.__name__.replace('_', ' ').strip()}")
+            self._call("pay")
+            leader = self._leader()
+            self._complete(scene(leader, *self._rng.shuffle([each for each in self._replicas if each is not leader])))
+            self._signals.expect_status(others=())
+
+    def _start_calls(self):
+        """The scenes make their own."""
+
+    def _run(self, timeouts, is_done):
+        scheduler = self.service.scheduler
+        return is_done() or scheduler.run_until(
+            scheduler.now_us + int(timeouts * self.service.cluster.timeout_us), is_done
+        )
+
+    def _within(self, timeouts, what, is_done):
+        if not self._run(timeouts, is_done):
+            raise InvariantError("T5", f"{what} takes more than {timeouts} election timeouts")
+
+    def _never(self, timeouts, complaint, has_happened):
+        if self._run(timeouts, has_happened):
+            raise InvariantError("T5", complaint)
+
+    def _call(self, method, timeouts=SOON):
+        worker = self._leader().holder
+        answered = len(self._history.results)
+        worker.loop.spawn(lambda: self._write(worker, method))
+        self._within(timeouts, "a write", lambda: len(self._history.results) > answered)
+        index = self._history.commit_index
+        logs = [site.host.node.log for site in self._replicas]
+        self._within(SOON, "replicating a write", lambda: all(log.commit_index >= index for log in logs))
+
+    def _start(self, site, release):
+        """Kill a replica, and start it again at once."""
+        for worker in site.workers:
+            worker.kill()
+        site.release = release.machine
+        site.start()
+
+    def _deploy(self, site, release):
+        self._start(site, release)
+        self._within(SOON, "a start", lambda: not site.host.replay.why_not_ready())
+        return release
+
+    def _is_in_force(self, release):
+        return lambda: self._history.in_force.code == release.code
+
+    def _await_fence(self, timeouts=SOON):
+        count = len(self._signals.fences)
+        self._within(timeouts, "sealing a fence", lambda: len(self._signals.fences) > count)
+
+    def _await_refusal(self, site, words):
+        self._within(SOON, "a refusal", lambda: words in site.host.replay.why_not_ready())
+
+    @contextmanager
+    def _losing(self, kind, *senders):
+        network = self.service.network
+        hold = network.hold([(site.host.id, id) for site in senders for id in self.service.deployed], [kind])
+        hold.kind = "drop"
+        yield
+        network.release(hold)
+
+
+class Handovers(Scenes):
+    """Three voters pass the state and the leadership around."""
+
+    @classmethod
+    def prepare(cls, plan, rng):
+        super().prepare(plan, rng)
+        plan.config["snapshot_entries"] = SNAPSHOT_ENTRIES
+
+    def _scenes(self):
+        return [self._elect_canary, self._silence_source, self._roll_back_field, self._digest_slowly, self._keep_busy]
+
+    def _elect_canary(self, leader, canary, other):
+        """It hands the leadership back, even while it fetches. If that keeps failing, its own code takes over."""
+        release = self._deploy(canary, self._edited("refactoring", "new query"))
+        worker = canary.holder
+        with self._losing(StateChunk, leader, other):
+            self._call("tip")
+            worker.loop.spawn(lambda: self._read(worker, release.queries[-1]))
+            self._run(PROMPT, lambda: canary.host.replay.is_replacing)
+            self._outcome(leader.host.transfer, canary.host.id)
+            self._within(2 * PROMPT, "handing back", lambda: leader.host.node.leading or other.host.node.leading)
+        with self._losing(TimeoutNow, canary):
+            self._outcome(self._leader().host.transfer, canary.host.id)
+            self._never(2, "a canary takes over without trying each holder", self._is_in_force(release))
+            self._within(3, "taking over from holders that cannot lead", self._is_in_force(release))
+            self._never(1, "the code switches back to replicas that cannot lead", self._is_in_force(self._current))
+        return self._current
+
+    def _silence_source(self, leader, canary, other):
+        """A replica whose result differs turns to the next source. A switch that is rolled back lifts its fence."""
+        release = self._deploy(canary, self._edited("pay"))
+        self._run(3, lambda: not status_of(canary)["provisional"])
+        with self._losing(StateChunk, other):
+            self._call("pay")
+            transfers = status_of(canary)["transfers"]
+            self._within(8, "a transfer from the second source", lambda: status_of(canary)["transfers"] > transfers)
+        with self._losing(StateChunk, leader):
+            self._call("pay")
+            self._within(PROMPT + 0.25, "applying a write", lambda: status_of(canary)["provisional"])
+            with self._losing(StateChunk, other), self._losing(ReleaseNote, canary):
+                self._start(other, release)
+                self._await_fence()
+                self._deploy(other, self._current)
+        self._call("tip", timeouts=2)
+        return self._current
+
+    def _roll_back_field(self, leader, first, second):
+        """Replicas that lack a field in force take over again, and must get their snapshots from a holder."""
+        release = self._deploy(first, self._edited("field"))
+        self._call("tip")
+        self._start(second, release)
+        self._await_fence()
+        self._within(2 * PROMPT + 0.25, "a switch", self._is_in_force(release))
+        self._within(PROMPT, "handing over", lambda: first.host.node.leading or second.host.node.leading)
+        self._start(second if self._leader() is first else first, self._current)
+        self._await_fence()
+        self._within(1, "a switch back", self._is_in_force(self._current))
+        return self._current
+
+    def _digest_slowly(self, leader, first, second):
+        """A state has grown so much that its digest outlasts the usual timeout of a fence."""
+        release = self._deploy(first, self._edited("refactoring"))
+        self._run(3, lambda: not status_of(first)["provisional"])
+        hooks = leader.host.replay.typed.inner
+        trial = hooks.trial
+        rests_ms = [int(3500 * self.service.timeout_s)]
+
+        def read_slowly():
+            if rests_ms and not leader.host.node.may_propose():
+                leader.host.slicer.linger(rests_ms.pop())
+            yield from trial()
+
+        with patch.object(hooks, "trial", read_slowly):
+            self._start(second, release)
+            self._await_fence()
+            self._within(PROMPT, "a switch after a slow digest", self._is_in_force(release))
+        return release
+
+    def _keep_busy(self, leader, canary, other):
+        """A canary that is never certain of its last entry still compacts its log. Then only the label changes."""
+        self._deploy(canary, self._edited("refactoring"))
+        leader.host.snapshot_us = self.service.cluster.timeout_us // 3  # so large a state gets no routine seals
+        for _ in range(5 * SNAPSHOT_ENTRIES):
+            self._call("tip")
+        index = leader.host.node.log.last_index - 4 * SNAPSHOT_ENTRIES
+        self._within(4, "compacting the log of a canary", lambda: canary.host.snapshot_index >= index)
+        leader.host.snapshot_us = None
+        canary.keywords["release"] = "relabelled"
+        self._deploy(canary, self._current)
+        self._outcome(leader.host.transfer, canary.host.id)
+        self._within(1, "logging a label", lambda: status_of(canary)["label"] == "relabelled")
+        del canary.keywords["release"]
+        return self._current
+
+
+class Pair(Scenes):
+    """Two replicas and a witness, so that the leader is the last holder once its peer has other code."""
+
+    @classmethod
+    def prepare(cls, plan, rng):
+        super().prepare(plan, rng)
+        plan.witnesses = plan.ids[-1:]
+
+    def _depose(self, holder, heir):
+        holder.holder.kill()
+        self._within(SOON, "an election", lambda: heir.host.node.leading)
+
+
+class Successions(Pair):
+    """The last holder is to leave, and its heir may be unable to take over."""
+
+    _refused = None  # the site whose release must be refused
+
+    def _scenes(self):
+        return [self._unseat, self._object, self._refuse_oversize, self._save_slowly, self._fail_to_read]
+
+    def excuses(self, worker, error):
+        return worker.site is self._refused and isinstance(error, SchemaDiffers | MemberFailed)
+
+    def _expect_refused(self, site, release):
+        self._refused = site
+        self._start(site, release)
+        self._within(SOON, "refusing a release", lambda: not site.workers)
+        self._refused = None
+        self._deploy(site, self._current)
+
+    def _unseat(self, holder, heir):
+        release = self._deploy(heir, self._edited("tip"))
+        self._call("tip")
+        for part, error in (LEARNER, InvalidChange), (REMOVED, ChangeInProgress):
+            if not isinstance(self._outcome(holder.host.change, [Change(holder.host.id, part)]), error):
+                raise InvariantError("T5", f"the last holder loses its seat without {error.__name__}")
+        self._within(1, "the switch before a removal", self._is_in_force(release))
+        return release
+
+    def _object(self, holder, heir):
+        """A `migrate` that fails stops a member that is starting. One that has been ready keeps voting."""
+        release = self._edited("migration")
+        self._call("audit")
+        self._expect_refused(heir, release)
+        self._call("tip")
+        self._deploy(heir, release)
+        self._call("audit")
+        holder.host.hand_over_code()
+        self._await_refusal(heir, "migrate")
+        self._never(3.5, "a refusal ends by itself", lambda: not heir.host.replay.why_not_ready())
+        if holder.host.hand_over_code():
+            raise InvariantError("T5", "a holder that stops waits for a switch that is refused")
+        if len(lines := self._signals.said("cannot take over")) != 1:
+            raise InvariantError("T4", f"an objection is logged as {lines}")
+        holder.host.cancel_stop()
+        self._call("tip", timeouts=1)
+        holder.host.hand_over_code()
+        self._within(1, "a switch after the data is corrected", self._is_in_force(release))
+        self._deploy(holder, self._current)
+        return self._current
+
+    def _refuse_oversize(self, holder, heir):
+        name = "q" * holder.host.node.config.max_entry_bytes
+        self._expect_refused(heir, self._known(replace(self._edited("refactoring"), queries=("report", name))))
+        return self._current
+
+    def _save_slowly(self, holder, heir):
+        """The switch waits while any replica may yet save the state, however late."""
+        release = self._deploy(heir, self._edited("refactoring"))
+        self._call("tip")
+        for site in holder, heir:
+            site.host.snapshot_us = 4 * self.service.cluster.timeout_us
+        holder.host.hand_over_code()
+        self._within(SOON, "giving up a fence", lambda: self._signals.said("timed out"))
+        for site in holder, heir:
+            site.host.snapshot_us = None
+        self._within(SOON, "a switch with slow snapshots", self._is_in_force(release))
+        holder.host.cancel_stop()
+        return release
+
+    def _fail_to_read(self, holder, heir):
+        """The next release may be the fix for a state that cannot be saved, so it needs no snapshot."""
+        release = self._deploy(heir, self._edited("refactoring"))
+
+        def unreadable():
+            yield from ()
+            raise TypeError("a field holds a value of another type")
+
+        heir.host.failing_snapshots = 1.0
+        with patch.object(heir.host.replay.typed.inner, "trial", unreadable):
+            self._call("tip")
+            self._depose(holder, heir)
+            self._within(SOON, "a switch from a state that cannot be saved", self._is_in_force(release))
+        heir.host.failing_snapshots = None
+        mark_index, _ = self._signals.fences[-1]
+        self._within(SOON, "saving the state at last", lambda: heir.host.snapshot_index >= mark_index)
+        self._deploy(holder, release)
+        return release
+
+
+class Windows(Pair):
+    """The last holder dies, and its heir has run the last command with other code."""
+
+    def _scenes(self):
+        return [self._stay_away, self._restore_slowly, self._contradict]
+
+    def _stay_away(self, holder, heir):
+        release = self._deploy(heir, self._edited("refactoring"))
+        self._call("pay")
+        self._depose(holder, heir)
+        self._never(0.9, "a leader does not wait for an absent holder", self._is_in_force(release))
+        self._await_fence(timeouts=1.5)
+        self._within(PROMPT, "a switch", self._is_in_force(release))
+        self._deploy(holder, release)
+        return release
+
+    def _restore_slowly(self, holder, heir):
+        """A holder that restores its state is worth any wait."""
+        self._replace({holder: self._current}, CLEAN)  # so that it has a snapshot
+        release = self._deploy(heir, self._edited("refactoring"))
+        self._call("tip")
+        self._depose(holder, heir)
+        holder.host.restoring_us = 12 * self.service.cluster.timeout_us
+        self._start(holder, self._current)
+        self._never(12, "a leader gives up on a holder that it hears", self._is_in_force(release))
+        holder.host.restoring_us = None
+        return self._current
+
+    def _contradict(self, holder, heir):
+        """Only the holder has recorded a result. Even once it is gone, the replay needs the user's consent."""
+        release = self._deploy(heir, self._edited("pay"))
+        self._run(3, lambda: not status_of(heir)["provisional"])
+        with self._losing(ReleaseNote, holder), self._losing(StateChunk, holder):
+            self._call("pay")
+            self._depose(holder, heir)
+        self._start(holder, release)
+        self._await_refusal(heir, CONTRADICTED)
+        self._stop(holder.workers, KILLED)
+        self._never(4, "a leader forgets a record", self._is_in_force(release))
+        self._history.results.popitem()  # the user gives it up
+        holder.accept_changes = ("results",)
+        self._deploy(holder, release)
+        holder.accept_changes = ()
+        return release
