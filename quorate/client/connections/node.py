@@ -553,7 +553,7 @@ class NodeConnection:
             self.about = None
             self._on_change()
         for kind, reply, _ in asked.values():
-            if kind != HELLO:
+            if reply != self._on_hello:  # a witness's call waits for a hello of its own
                 reply(_in_doubt_error(kind, f"{self.name}: {why}"), None)
 
 
