@@ -1,7 +1,9 @@
 """A worker whose threads use the shipped `Member`, through its public methods (H1, H2)."""
 
-from contextlib import contextmanager
+import weakref
+from contextlib import contextmanager, nullcontext
 from copy import copy
+from dataclasses import replace
 from functools import partial
 from types import MethodType
 from unittest.mock import patch
@@ -53,16 +55,22 @@ class App(Worker):
         is_starting: whether a thread is in `Member.start`.
         started_s: when its member last started.
         refused_threads: the names of the threads whose next start fails.
+        states: returns what its member keeps out of garbage collections.
+        log_ending: whether its queue of log records was last "flushed" or "discarded".
     """
 
-    def __init__(self, new_program, site, *, start_timeout=None, is_bare=False, **how):
+    def __init__(self, new_program, site, *, start_timeout=None, is_bare=False, registry=None, **how):
         self.threads = []
         self.refused_threads = []
         self.forked_from = None
         self.is_starting = False
         self.started_s = None
         self.host_loop = SimLoop(site.service.scheduler)
+        self.states = list
+        self.log_ending = None
         self._start_timeout = start_timeout
+        self._registry = registry
+        self._inherited = None
         super().__init__(site, **how)
         self.loop.block_on = block_on
         self.host_loop.block_on = block_on
@@ -72,11 +80,20 @@ class App(Worker):
 
     def _create_member(self, settings):
         self.waits_for_ready = self._start_timeout is not None or self.rng.happens(0.7)
+        self.ports = replace(self.ports, watch_states=self._watch_states)
         with patch.object(base, "Lifecycle", partial(_Lifecycle, ports=self.ports)):
             self.member = _Member(
-                self.release, wait_ready=self.waits_for_ready, start_timeout=self._start_timeout, resolved=settings
+                self.release,
+                wait_ready=self.waits_for_ready,
+                start_timeout=self._start_timeout,
+                registry=self._registry,
+                resolved=settings,
             )
         self.member.commands = local_reads(self.member._state, Machine)  # the recorder around the typed machine
+
+    def _watch_states(self, states):
+        self.states = states
+        return nullcontext()
 
     @property
     def lifecycle(self):
@@ -141,6 +158,7 @@ class App(Worker):
                 with self.raising("H1", kind):
                     use("key")
             self.require("H1", not (member.ready or member.is_leader), "is ready or leads, although it is down")
+            self.require("H1", member._state.recent_store(5) is None, "has a recent store, although it is down")
 
     # From start to exit
 
@@ -176,6 +194,9 @@ class App(Worker):
         super().on_started()
         self.started_s = self.service.now_s()
         self.process.machine._typed = self.release._typed
+        self.log_ending = None
+        if self._inherited is not None:
+            self.require("H9", self._inherited(), "has let the garbage collector clean up its parent's member")
         self.program.on_started()
 
     def _begin_close(self):
@@ -194,8 +215,10 @@ class App(Worker):
         """Close the member, in the calling thread. The process stays."""
         self.log("closes")
         self.is_closing = True
+        was_open = self.lifecycle.is_open
         with self.within("H1", MAX_CLOSE_S, "its close"):
             self.member.close()
+        self.require("H2", self.log_ending or not was_open, "closes without waiting for its log records")
         has_started = self.is_guest or self.lifecycle.process is not None
         self.check_is_down(MemberClosed | MemberFailed if has_started else MemberNotStarted)
         self.program.on_closed()
@@ -205,7 +228,9 @@ class App(Worker):
         self.is_closing = True
         with self.within("H2", MAX_EXIT_S + self.lifecycle.settings.handover_timeout_s, "its exit"):
             while self.ports.at_exit:
+                was_open = self.lifecycle.is_open
                 self.ports.at_exit.pop()()
+                self.require("H2", self.log_ending or not was_open, "logs to handlers that its host has closed")
 
     def reopen(self):
         self.log("starts again")
@@ -234,6 +259,7 @@ class App(Worker):
         child.forked_from = self
         inherited = copy(self.process)
         inherited.rendezvous = child.rendezvous
+        child._inherited = weakref.ref(inherited)
         # All simulated processes have the same token, so the child finds another in what it inherits.
         pairs = (self, child), (self.ports, child.ports), (self.process, inherited), (this_process(), object())
         child.member, child.program = _inherit([self.member, self.program], {id(old): new for old, new in pairs})

@@ -18,16 +18,19 @@ from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.failures import as_violation, without_user
+from quorate.transport_sim.world.rng import RandomSource
 from quorate.typed.requests import Declared
 from tests.workers import copy_drills, drills, lifecycle_drills, owner_drills, tick_drills
 from tests.workers.app import App
 from tests.workers.audit import why_untrue
+from tests.workers.bare import callbacks, routes, stage, starts
 from tests.workers.program import INTERVAL_S, NEWS, Program
 from tests.workers.schedules import START_MS, TTL_S
 from tests.workers.threads import simulated_threads
 from tests.workers.user_log import UserLog
 
 DRILLS = [*lifecycle_drills.DRILLS, *owner_drills.DRILLS, *copy_drills.DRILLS, *tick_drills.DRILLS]
+BARE_DRILLS = [*starts.DRILLS, *callbacks.DRILLS, *routes.DRILLS]
 DRILL_GROUPS = 5  # which rotate through the seeds
 WRITE_S = 0.04
 MAX_SLOW_WRITES = 8  # in a row, since one may meet a snapshot
@@ -67,7 +70,7 @@ class Apps(Workload):
         self._is_first_drill = True
         self.log = UserLog(service)
         wall = SimpleNamespace(wall_ms=self.wall_ms)
-        service.enter_context(simulated_threads(service.now_s))
+        service.enter_context(simulated_threads(service.now_s, self.log.write))
         service.enter_context(patch.object(steward, "SystemWall", lambda: wall))
         service.enter_context(patch.object(claim, "TTL_S", TTL_S))
         service.enter_context(patch.object(Declared, "answer", _unwrapping(Declared.answer)))
@@ -97,10 +100,20 @@ class Apps(Workload):
                     service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
                     if kind in service.plan.kinds and service.step_rng.strikes(drill.__name__):
                         self.drill(drill)
+                self._run_bare_drills()
             else:
                 self.recover(30)
                 for app in service.workers:
                     self._use(app)
+
+    def _run_bare_drills(self):
+        service = self.service
+        for drill in BARE_DRILLS[service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
+            name = drill.__name__
+            if "rolling-restart" in service.plan.kinds and service.cluster.rng.fork(f"drill {name}").strikes(name):
+                service.seen[f"drills: {name}"] += 1
+                with _named(drill):
+                    stage.perform(drill, Apps, RandomSource(service.rng.seed))
 
     @contextmanager
     def drilling(self):
@@ -160,6 +173,8 @@ class Apps(Workload):
         app.require("H4", total == app.site.host.machine.inner.count, f"reads a total of {total}")
         app.require("H9", recent and int(recent(NEWS.encode())) == news, "has no recent store")
         app.require("H9", too_recent is None, "has a store that is more recent than its staleness")
+        app.require("H2", app.process.replica().machine in app.states(), "leaves its state to the garbage collector")
+        app.call(app.program.compare_local_reads)
         reached = [each.node and each.node["id"] for each in app.call(partial(member.status, cluster=True))]
         app.require("H9", sorted(reached, key=str) == self.service.deployed, f"gets the status of {reached}")
 

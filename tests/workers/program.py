@@ -1,9 +1,14 @@
 """What an `App` does with its member, and what it must see whatever the faults (H3 to H7, H13)."""
 
 from contextlib import suppress
+from copy import copy
+from functools import partial
+from types import SimpleNamespace
 
+from quorate.member.local import local_query, local_reads
 from quorate.member.ticks.runner import Ticks
-from quorate.raft.errors import QuorateError
+from quorate.raft.errors import QuorateError, UsageError
+from quorate.raft.machines.kv import KeyValue
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from tests.workers.threads import sleep
 
@@ -100,6 +105,21 @@ class Program:
         self._commands = member.commands.read(None)
         app.require("H4", self._commands >= least, f"reads {self._commands} commands after {least}")
         return news
+
+    def compare_local_reads(self):
+        """Check `member.local` as each kind of machine would have it. No time may pass, so this needs a copy."""
+        app = self.app
+        member = app.member
+        for machine in (None, KeyValue):
+            news = local_reads(member._state, machine).get(NEWS)
+            app.require("H4", news == member.local_store.get(NEWS), f"reads {news} with the machine {machine}")
+        share = app.release._typed.calls["share"]
+        untyped = local_reads(member._state, partial(app.release))
+        total = share.answer(untyped.read(share.encode((1,), {})))
+        app.require("H4", total == copy(member.local).share(1), f"reads {total} with an encoded query")
+        for reads, query in ((untyped, app.release.share), (member.local, SimpleNamespace(__name__="share"))):
+            with app.raising("H5", UsageError, "not one of this member's queries"):
+                local_query(reads, member._state, query)
 
     # What the member calls
 

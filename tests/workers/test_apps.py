@@ -3,7 +3,7 @@
 import pytest
 
 from tests.workers import lifecycle_drills
-from tests.workers.apps import DRILL_GROUPS, DRILLS, Apps
+from tests.workers.apps import BARE_DRILLS, DRILL_GROUPS, DRILLS, Apps
 from tests.workers.releases import First
 from tests.workers.scripts import scripted
 from tests.workers.workers import Workers
@@ -25,3 +25,4 @@ def test_consecutive_seeds_pass_every_drill():
     seen = seen_in(range(DRILL_GROUPS), Workers, Apps)
 
     assert [drill for _, drill in DRILLS if not seen[f"drills: {drill.__name__}"]] == []
+    assert [drill for drill in BARE_DRILLS if not seen[f"drills: {drill.__name__}"]] == []

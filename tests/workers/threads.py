@@ -34,6 +34,8 @@ class Thread(greenlet):
         self._has_ended = Event()
 
     def start(self):
+        if self.name and getattr(getcurrent(), "is_background", False):  # under gevent, it would run in that thread
+            self.app.require("H2", False, f"starts the thread {self.name!r} from its background thread")
         if self.name in self.app.refused_threads:
             self.app.refused_threads.remove(self.name)
             raise RuntimeError("can't start new thread")
@@ -129,11 +131,20 @@ def _in_threads(simulated, real):
     return lambda *arguments: (simulated if isinstance(getcurrent(), Thread) else real)(*arguments)
 
 
-def simulated_threads(now_s):
+def _end_log(how):
+    getcurrent().app.log_ending = how
+
+
+def _is_child_of_master():
+    parent = getcurrent().app.forked_from
+    return parent is not None and parent.is_master
+
+
+def simulated_threads(now_s, write):
     """Return a context in which the member's modules get their threads, clock and process from the simulator."""
     threading = SimpleNamespace(Thread=Thread, Event=Event, current_thread=getcurrent)
     time = SimpleNamespace(monotonic=now_s)
-    os = SimpleNamespace(getpid=_in_threads(lambda: getcurrent().app.pid, lifecycle.os.getpid), write=lambda *_: None)
+    os = SimpleNamespace(getpid=_in_threads(lambda: getcurrent().app.pid, lifecycle.os.getpid), write=write)
     replaced = {
         background: {
             "_running": _in_threads(_BackgroundThread, background._running),
@@ -145,8 +156,11 @@ def simulated_threads(now_s):
             "time": time,
             "os": os,
             "gevent": SimpleNamespace(sleep=sleep),
-            "log_queue": SimpleNamespace(flush=lambda: None, discard=lambda is_final: None),
-            "is_child_of_master": lambda: False,
+            "log_queue": SimpleNamespace(
+                flush=lambda: _end_log("flushed"), discard=lambda is_final: _end_log("discarded")
+            ),
+            "_abandoned": [],
+            "is_child_of_master": _in_threads(_is_child_of_master, lambda: False),
             "is_child_of_reloader": _in_threads(lambda: getcurrent().app.reloader is not None, lambda: False),
         },
         base: {"time": time},

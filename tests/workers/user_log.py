@@ -34,6 +34,10 @@ class UserLog:
 
     warning = error
 
+    def write(self, descriptor, line):
+        """Take the place of `os.write`, with which an exiting process reports."""
+        self.error("{}", line.decode())
+
     def count(self, words):
         return sum(words in line for line in self.lines)
 

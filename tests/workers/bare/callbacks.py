@@ -1,0 +1,167 @@
+"""When a member calls its program's queries, callbacks and jobs (H2, H4 to H7)."""
+
+import math
+import weakref
+from functools import partial
+from unittest.mock import patch
+
+from quorate.actors.runtime import background
+from quorate.member import leadership, local
+from quorate.member.errors import MemberFailed
+from quorate.raft.errors import ReadFailed
+from quorate.transport_sim.workloads.member_ports import JobFailed
+from tests.workers.bare.stage import KEY, PROMPT_S
+from tests.workers.threads import sleep
+
+
+def pace_a_query(stage):
+    """A subscription's query runs only with a cause, leaves the node most of the time, and logs each error once."""
+    app = stage.start()
+    now_s = stage.service.now_s
+    query = app.member.local.share
+    answer = query.answer
+    script = []  # for each of the next runs, its error or its duration
+    runs_s = []
+    heard = []
+
+    def scripted(node, request):
+        runs_s.append(now_s())
+        step = script.pop(0) if script else 0
+        if isinstance(step, Exception):
+            raise step
+        encoded = answer(node, request).encoded
+        sleep(step)
+        return encoded
+
+    def change(*steps):
+        """Cause a run for each step; return the time between the last two."""
+        for step in steps:
+            script.append(step)
+            stage.add(app)
+            stage.expect("H5", 3, lambda: not script, "a change has not run the query")
+        return runs_s[-1] - runs_s[-2]
+
+    def check_heard(seconds):
+        total = stage.site.host.machine.inner.count
+        stage.expect("H5", seconds, lambda: heard[-1:] == [total], f"the callback has not heard of {total}")
+
+    stage.add(app)
+    stage.run(0.5)
+    query.answer = scripted
+    app.call(app.member.on_change(query, 1), heard.append)
+    check_heard(0.001)
+    stage.run(0.5)
+    app.require("H5", len(runs_s) == 1, "runs a query without a change")
+    app.require("H5", change(0.2, 0) < 0.2 + PROMPT_S, "pauses after a single slow query")
+    app.require("H5", change(0.2, 0.2, 0) > 0.8, "keeps the state busy with a slow query")
+    with stage.log.expecting("H5", "KeyError", 2, 2):
+        change(KeyError(), KeyError(), 0, KeyError())
+    for error, lines in ((ReadFailed("busy"), 1), (MemberFailed("n1", "busy"), 0)):
+        with stage.log.expecting("H5", "busy", lines, lines):
+            change(error)
+        with app.within("H5", 1.5, "a retry of its query", at_least=0.5):
+            check_heard(1.5)
+    change(0.4, 0.4)
+    check_heard(0.5)
+    runs = len(runs_s)
+    with app.within("H1", 1, "a close during the pause of a query"):
+        app.call(app.close_member)
+    app.require("H5", len(runs_s) == runs, "runs a query during its close")
+
+
+def read_without_a_copy(stage):
+    """A read that must not wait fetches a copy for the next one, except in a guest. One that waits has a limit."""
+    stage.start()
+    for app in (stage.start(), stage.start(is_guest=True)):
+        app.call(app.member.incr, KEY)
+        recent_store = partial(app.call, app.member._state.recent_store, 5)
+        app.require("H9", recent_store() is None and not app.states(), "has a copy before it has read locally")
+        stage.run(1.5)
+        app.require("H9", (recent_store() is None) == app.is_guest, "is wrong about fetching a copy")
+    app.is_frozen = True
+    with patch.object(local, "READER_WAIT_S", 0.1), app.raising("H4", ReadFailed, "thread is blocked"):
+        app.call(app.member.local_store.get, KEY)
+
+
+def add_jobs(stage):
+    """A job that is added during a tenure starts at once. It may return, fail, or close its own member."""
+    app = stage.start()
+    declare = partial(app.call, app.member.while_leader)
+    leads = []
+    declare(leads.append)
+    stage.expect("H6", 2, lambda: leads, "the first job has not started")
+    lead = leads[0]
+    with app.within("H7", 0, "a wait without time"):
+        app.require("H7", not app.call(lead.lost.wait, math.nan), "has lost its tenure")
+
+    durations_s = [0, 0, 0, 1.1]
+    variables = weakref.WeakSet()
+
+    def fail(lead):
+        variable = partial(print)
+        variables.add(variable)
+        if durations_s:
+            sleep(durations_s.pop(0))
+            raise JobFailed
+
+    with patch.object(leadership, "MAX_BACKOFF_S", 1), stage.log.expecting("H6", "the job functools.partial", 4, 4):
+        declare(partial(fail))
+        stage.run(0.001)
+        app.require("H6", stage.log.lines, "has not started a job that was added during the tenure")
+        app.require("H2", not variables, "keeps the variables of a job that has failed")
+        stage.run(2)
+        app.require("H6", stage.log.count("in 0.1 s") == 2, "backs off from a job that has run for long")
+    app.require("H6", leads == [lead], "restarts a job that has returned")
+    app.require("H2", len(app.jobs._watch._waiters) <= len(app.threads), "keeps waiters that have timed out")
+
+    waiter = app.spawn(lead.lost.wait)
+    declare(lambda _: app.close_member())
+    stage.join("H7", 0.001, waiter)
+    stage.expect("H1", 1, lambda: not app.threads, "a job that closes its member waits for itself")
+
+
+def outlast_an_exit(stage):
+    """A close warns of a job that ignores it. An exit claims no ticks once it has begun, and waits briefly for jobs."""
+    app = stage.start()
+    calls = []
+    app.call(app.member.while_leader, lambda lead: (calls.append(lead), lead.lost.wait(), sleep(2.5)))
+    stage.expect("H6", 2, lambda: calls, "the job has not started")
+    with stage.log.expecting("H6", "is still running"):
+        app.call(app.close_member)
+    app.call(app.member.every(1), calls.append)
+    app.require("H13", len(app.threads) <= 1, "runs its schedules after its close")
+    app.call(app.reopen)
+    stage.expect("H13", 5, lambda: len(set(map(type, calls[1:]))) == 2, "the job and a tick have not started")
+    app.call(app.lifecycle.begin_exit)
+    calls.clear()
+    stage.run(1.2)
+    app.require("H13", not calls, "claims a tick during its exit")
+    with app.within("H2", 2, "an exit during a job", at_least=0.5):
+        app.call(app.run_exit_handlers)
+
+
+def fork_during_work(stage):
+    """Greenlets live on in a forked child. They have no tenure there, and `threading` complains if one of them ends."""
+    app = stage.start()
+    leads = []
+    app.call(app.member.while_leader, lambda lead: (leads.append(lead), lead.lost.wait()))
+    stage.expect("H6", 2, lambda: leads, "the job has not started")
+
+    async def task():
+        sleep(0.1)
+
+    for is_child, has_gevent in ((False, True), (True, False), (True, True)):
+        before = len(app.threads)
+        app.call(app.jobs.start_task, "task", task)
+        app.is_frozen = is_child  # which has no background thread
+        with (
+            patch.object(leadership, "this_process", object if is_child else leadership.this_process),
+            patch.object(background, "waits_by_gevent", return_value=has_gevent),
+        ):
+            app.require("H7", bool(leads[0].lost) == is_child, "is wrong about whose tenure it has")
+            stage.run(0.3)
+        kept = len(app.threads) - before
+        app.require("H2", kept == (is_child and has_gevent), f"keeps {kept} threads with {is_child=}, {has_gevent=}")
+
+
+DRILLS = pace_a_query, read_without_a_copy, add_jobs, outlast_an_exit, fork_during_work

@@ -1,0 +1,132 @@
+"""The ways in which a member starts and stops, and what it does to its process (H1, H2, H9, H14)."""
+
+from contextlib import nullcontext
+from functools import partial
+from unittest.mock import DEFAULT, Mock, patch
+
+from quorate.actors.errors import AlreadyRunning
+from quorate.actors.supervision.node import NodeActor
+from quorate.member import lifecycle, uwsgi
+from quorate.member.errors import MemberNotReady, MemberNotStarted
+from quorate.member.guests import sockets
+from quorate.member.sharing.process import Process
+from quorate.member.sharing.protocol import Role
+from quorate.transport_sim.world.machine import failing_snapshot
+from tests.workers.bare.stage import KEY, PROMPT_S, failing
+from tests.workers.threads import sleep
+
+
+def fork_helpers(stage):
+    """A forked child is a helper while its parent lives, unless that is a master, or it calls `start` itself."""
+    owner = stage.start()
+    for ending in stage.rng.shuffle(["start", "master", "orphan"]):
+        parent = stage.start()
+        child = stage.fork(parent)
+        leaves_work = partial(child.call, child.member._dispatcher.leaves_work_to_others)
+        staleness_s = child.call(getattr, child.member, "staleness_s")
+        child.require("H9", staleness_s is not None, "has not attached at its first use")
+        child.require("H13", leaves_work(), "takes work from its parent")
+        if ending == "start":
+            child.call(child.open)
+        elif ending == "master":
+            parent.is_master = True
+        else:
+            parent.call(parent.close_member)
+        child.require("H13", not leaves_work(), f"leaves work to others in the case {ending!r}")
+
+    child = owner.fork()
+    child.rendezvous.roster.enter(owner.process.edition, Role.WORKER)  # as the hook of a master does
+    child.call(child.lifecycle._exit)
+    child.call(child.member.close)
+    child.require("H11", not child.pipes and child not in stage.site.roster, "takes part without a use")
+
+
+def race_a_start(stage):
+    """A first use waits for a start in another thread, and a local read for an owner that is slow to answer."""
+    owner = stage.start()
+    child = stage.fork(owner)
+    with patch.object(child.rendezvous, "lock", lambda: sleep(0.1)):  # and fails to get it
+        threads = [child.spawn(child.open)]
+        stage.run(0.05)
+    threads.append(failing(child, "H1", AlreadyRunning, "", child.member.start))
+    threads.append(child.spawn(partial(child.member.incr, KEY)))
+    stage.join("H9", 1, *threads)
+    child.require("H9", len(child.pipes) == 1, f"attaches {len(child.pipes)} times")
+
+    for app in (stage.fork(child), stage.create(is_guest=True)):
+        with patch.object(app.rendezvous, "connect", return_value=None):
+            reader = app.spawn(partial(app.member.local_store.get, KEY))
+            stage.run(1.2)
+        stage.join("H4", 2, reader)
+
+
+def defer_a_start(stage):
+    """Under uWSGI a member starts after the fork. A guest starts when it is used, which a subscription does."""
+    app = stage.create()
+    member = app.member
+    hook = app.lifecycle.before_first_use = Mock()
+    for _ in range(2):
+        with patch.multiple(uwsgi, is_before_fork=lambda: True, after_fork=DEFAULT) as server:
+            app.call(member.start)
+            app.call(app.check_is_down, MemberNotStarted)
+        hook.reset_mock()
+        app.call(*server["after_fork"].call_args.args)
+        app.require("H9", hook.called and member.ready, "serves before it has started")
+        app.call(app.close_member)
+
+    owner = stage.start()
+    owner.call(owner.member.put, KEY, b"value")
+    guest = stage.start(is_guest=True)
+    heard = []
+    guest.call(guest.member.on_change(guest.member.local_store.get, KEY), heard.append)
+    stage.expect("H14", 2, lambda: heard == [b"value"], "the callback of a guest has not been called")
+    guest.require("H14", not guest.member.is_leader, "leads as a guest")
+
+
+def time_a_start(stage):
+    """Work on the state extends `start_timeout`, but not for ever. A close cancels only the start that it meets."""
+    stage.start()
+    for is_working, least_s, most_s in ((False, 0.2, 0.4), (True, 1, 1.5)):
+        app = stage.create(start_timeout=0.2)
+        with (
+            patch.object(Process, "why_not_ready", return_value="it is busy"),
+            patch.object(NodeActor, "is_working", is_working),
+            app.within("H1", most_s, "a start that fails", at_least=least_s - 0.001),
+            app.raising("H1", MemberNotReady, "it is busy"),
+        ):
+            app.call(app.open)
+    with (
+        patch.object(lifecycle, "resolve", side_effect=[False, True]),
+        stage.log.expecting("H1", "waits for its name"),
+        app.lifecycle.starting(),
+    ):
+        app.call(app.lifecycle.wait_for_name, 1)
+
+
+def use_the_process(stage):
+    """A member takes only what it was offered: a registry, the switch interval, and a port once a guest knocks."""
+    stage.site.keywords["switch_interval_us"] = 500
+    registry = Mock()
+    with patch.object(lifecycle, "sys") as interpreter:
+        apps = [stage.start(registry=registry), stage.start()]
+    first = apps[0]
+    first.require("H2", interpreter.setswitchinterval.called, "ignores switch_interval_us")
+    first.require("H2", registry.register.called and first.lifecycle.runtime.metrics, "publishes no metrics")
+    for app in apps:
+        stage.add(app)
+        app.require("H2", not app.threads, "has threads without jobs or callbacks")
+        with patch.object(sockets, "GuestPort") as port:
+            for _ in range(2):
+                stage.site.runtime.forwarding.transport.on_knock()
+        app.require("H14", (port.call_count, port.return_value.knock.call_count) == (1, 2), "mishandles a knock")
+        warning = nullcontext()
+        if app is not first:
+            stage.site.host.machine.trouble = partial(failing_snapshot, after=0)
+            warning = stage.log.expecting("H2", "stops without a snapshot")
+        with warning:
+            app.call(app.run_exit_handlers)
+        stage.run(PROMPT_S)
+    first.require("H2", registry.unregister.called, "publishes metrics after its end")
+
+
+DRILLS = fork_helpers, race_a_start, defer_a_start, time_a_start, use_the_process
