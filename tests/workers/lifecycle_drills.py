@@ -256,16 +256,3 @@ def stall_a_close(apps, site):
     app.call(app.reopen)
     for words in ("is still running", "does not answer"):
         apps.log.discard(words)
-
-
-@drill("pause")
-def stall_the_node(apps, site):
-    """Calls time out while the node does not run, and patient ones succeed afterwards."""
-    app = site.holder
-    member = app.member
-    app.call(member.incr, NEWS)
-    with paused(site, 4.5):
-        patient = [app.spawn(partial(call, NEWS, timeout=20)) for call in (member.get, member.incr)]
-        with app.within("H3", 3.9, "a call with a timeout of 3 s"), app.raising("H3", Exception):
-            app.call(partial(member.incr, NEWS, timeout=3))
-    site.service.expect("H3", lambda: any(each.is_alive() for each in patient) and "a call has not returned", 8)

@@ -204,8 +204,8 @@ def stay_idle(apps, site):
     """Between two ticks, a service writes nothing, and does little."""
     service = site.service
     service.run(2)
-    app, _ = next_run(apps)
-    service.run(0.4)
+    app, tick = next_run(apps)
+    service.run(tick.at.timestamp() + 0.55 - apps.wall_ms() / 1000)  # by the clock, since the tick may have begun late
     store = site.host.machine.store
     revision = store.revision
     events = service.scheduler.events

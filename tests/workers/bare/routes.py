@@ -146,13 +146,14 @@ def stall_batches(stage):
     stage.run(CHECK_S)
     host.pause(4_000_000)
     patient = app.spawn(partial(member.read, encoded("share", 1), 20))
+    patient_writer = app.spawn(partial(member.incr, KEY, timeout=20))
     with patch.object(First, "read", wraps=host.machine.inner.read) as read:
         reader = failing(app, "H3", Unavailable, "no node served", member.get, KEY, 3)
         writer = failing(app, "H3", OutcomeUnknown, "did not answer", member.incr, KEY, timeout=3)
         with _asking_only(app):
             stage.run(2.9)
         stage.join("H3", 0.1 + CHECK_S, reader, writer)
-        stage.join("H3", 1 + PROMPT_S, patient)
+        stage.join("H3", 1 + PROMPT_S, patient, patient_writer)
         stage.run(PROMPT_S)
     app.require("H3", read.call_count == 1, f"runs a slow query {read.call_count} times")
     host.pause(500_000)

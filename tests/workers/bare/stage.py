@@ -13,7 +13,7 @@ from quorate.transport_sim.world.machine import addressed
 from tests.workers.releases import First
 
 KEY = "key"
-PROMPT_S = 0.25  # for a write or two, even if a message and a sync are slow
+PROMPT_S = 0.05  # for a write: twice the longest delays of its messages and syncs, and half a heartbeat interval
 
 
 def encoded(name, *arguments, release=First):
