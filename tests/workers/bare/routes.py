@@ -4,6 +4,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from unittest.mock import patch
 
+from quorate.actors.client.deadline import MAX_BACK_OFF_S
 from quorate.actors.errors import NotAppliedHere, Unavailable, UnknownNode
 from quorate.member.errors import MemberClosed
 from quorate.raft.errors import OutcomeUnknown, QuorateError
@@ -13,7 +14,7 @@ from quorate.transport_zmq.errors import NotAnswerable
 from tests.workers.bare.stage import KEY, PROMPT_S, encoded, failing, on_cluster
 from tests.workers.releases import First, Second, Third
 
-CHECK_S = 0.3  # by which a timeout may be noticed late
+CHECK_S = 0.3  # by which a call that polls may notice a timeout or a close late
 
 
 @contextmanager
@@ -126,7 +127,7 @@ def call_at_a_witness(stage):
     reader = failing(app, "H1", MemberClosed, "", app.member.get, KEY)
     stage.run(0.01)
     app.spawn(app.close_member)
-    stage.join("H1", PROMPT_S, reader)
+    stage.join("H1", CHECK_S, reader)
 
 
 def stall_batches(stage):
@@ -153,7 +154,7 @@ def stall_batches(stage):
         with _asking_only(app):
             stage.run(2.9)
         stage.join("H3", 0.1 + CHECK_S, reader, writer)
-        stage.join("H3", 1 + PROMPT_S, patient, patient_writer)
+        stage.join("H3", 1 + MAX_BACK_OFF_S + PROMPT_S, patient, patient_writer)
         stage.run(PROMPT_S)
     app.require("H3", read.call_count == 1, f"runs a slow query {read.call_count} times")
     host.pause(500_000)
