@@ -79,7 +79,7 @@ class SimPipe:
         self._backlog = bytearray()
         self._buffer = bytearray()
         self._unpacker = msgpack.Unpacker(strict_map_key=False)
-        self._flow = Flow()
+        self.flow = Flow()
         self._is_open = False
         self.is_closed = False
         self._is_due = False
@@ -101,8 +101,7 @@ class SimPipe:
     def send(self, *messages: Message) -> None:
         if self._worker.is_alive and not self.is_closed:
             self._worker.look()
-            for message in messages:
-                self._flow.check_sent(message, has_backlog=bool(self._backlog))
+            self.flow.check_sent(messages, has_backlog=bool(self._backlog))
             self._backlog += msgpack.packb(messages)
             self._write()
             for kind, *_ in messages:
@@ -143,7 +142,8 @@ class SimPipe:
             peer._worker.loop.call_soon(peer._resume)
         self._unpacker.feed(data)
         for messages in self._unpacker:
-            self._flow.note_received(messages)
+            for message in messages:
+                self.flow.note(message)
             self._receiver.receive_all(messages)
         if peer.is_closed and data:
             self._wake()
