@@ -25,12 +25,14 @@ from tests.workers.app import App
 from tests.workers.audit import why_untrue
 from tests.workers.bare import callbacks, routes, stage, starts
 from tests.workers.program import INTERVAL_S, NEWS, Program
+from tests.workers.scenes import copying, reports, succession
 from tests.workers.schedules import START_MS, TTL_S
 from tests.workers.threads import simulated_threads
 from tests.workers.user_log import UserLog
 
 DRILLS = [*lifecycle_drills.DRILLS, *owner_drills.DRILLS, *copy_drills.DRILLS, *tick_drills.DRILLS]
 BARE_DRILLS = [*starts.DRILLS, *callbacks.DRILLS, *routes.DRILLS]
+SCENES = [*succession.SCENES, *reports.SCENES, *copying.SCENES]
 DRILL_GROUPS = 5  # which rotate through the seeds
 WRITE_S = 0.04
 MAX_SLOW_WRITES = 8  # in a row, since one may meet a snapshot
@@ -108,12 +110,13 @@ class Apps(Workload):
 
     def _run_bare_drills(self):
         service = self.service
-        for drill in BARE_DRILLS[service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
+        for drill in [*BARE_DRILLS, *SCENES][service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
             name = drill.__name__
             if "rolling-restart" in service.plan.kinds and service.cluster.rng.fork(f"drill {name}").strikes(name):
                 service.seen[f"drills: {name}"] += 1
+                perform = drill if drill in SCENES else partial(stage.perform, drill, Apps)
                 with _named(drill):
-                    stage.perform(drill, Apps, RandomSource(service.rng.seed))
+                    perform(RandomSource(service.rng.seed))
 
     @contextmanager
     def drilling(self):

@@ -3,7 +3,7 @@
 from functools import partial
 from unittest.mock import patch
 
-from quorate.member.sharing import attachment, copies
+from quorate.member.sharing import copies
 from tests.workers import drills
 from tests.workers.drills import add, attached, pick, until_copied
 
@@ -11,44 +11,10 @@ DRILLS = []
 drill = partial(drills.drill, drills=DRILLS)
 
 
-@drill("pause")
-def slow_a_restore(apps, site):
-    """A slow restore queues few chunks, and needs one snapshot however the log is compacted."""
-    service = site.service
-    holder = site.holder
-    holder.call(holder.member.put, "large", bytes(8000))
-    with (
-        patch.object(copies, "MESSAGE_BYTES", 200),
-        patch.object(attachment, "MAX_QUEUED_BYTES", 400),
-    ):
-        for _ in range(25):
-            add(holder)
-        app = site.start()
-        with patch.object(app.loop, "in_thread", partial(_slowly, app)):
-            service.expect("H9", lambda: not app.process.attachment._download and f"{app} gets no snapshot", 1)
-            service.run(0.1)
-        queued = len(app.process.attachment._download._chunks)
-        app.require("H9", queued < 15, f"queues {queued} chunks")
-        for _ in range(25):
-            add(holder)
-        service.expect("H9", lambda: not app.process.attachment.readable and f"the copy of {app} lags", 2)
-    served = _served(app)
-    app.require("H9", served._feed._number == 1, f"needs {served._feed._number} snapshots")
-    app.kill()
-    service.run(0.05)
-    holder.require("H9", served._feed is None, f"keeps entries for {app}, which is gone")
-    holder.call(holder.member.delete, "large")
-
-
 def _served(app):
     """Return an attached app as its owner sees it."""
     (served,) = [each for each in app.site.holder.process.owner.attached if each._pipe.peer_pid == app.pid]
     return served
-
-
-async def _slowly(app, function):
-    await app.loop.sleep(1)
-    return function()
 
 
 @drill("disk-error")

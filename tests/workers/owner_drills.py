@@ -202,26 +202,3 @@ def refuse_replaced_settings(apps, site):
     new.close()
     apps.recover(4)
     apps.log.discard(HELD_UP)
-
-
-@drill("rolling-restart")
-def forget_a_shell(apps, site):
-    """Of two new releases, the later one takes over, even if it is slower."""
-    service = site.service
-    old = site.workers
-    site.options = 1
-    shell = site.start()
-    site.options = 2
-    new = site.start()
-    site.options = 0
-    service.run(0.5)
-    with stalled(new):
-        for app in old:
-            app.kill()
-        service.run(0.5)
-    service.expect("H11", lambda: site.holder is not new and f"{site.holder} runs the member instead of {new}", 0.3)
-    shell.kill()
-    site.start()
-    new.close()
-    apps.recover(6)
-    apps.log.discard(HELD_UP)

@@ -5,9 +5,8 @@ from unittest.mock import patch
 import pytest
 
 from quorate.actors.client.deadline import Deadline
-from quorate.member.sharing import attachment, copies
+from quorate.member.sharing import copies
 from quorate.raft.driver.idle_snapshots import IdleSnapshots
-from quorate.raft.errors import ReadFailed
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 from tests.workers.releases import First
 from tests.workers.scripts import result, scripted, until_ready
@@ -98,37 +97,6 @@ def test_copy_computes_no_digest_for_an_earlier_comparison(site):
     assert late.process.attachment.copy._sessions.state.index == 0
 
 
-def test_slow_restore_holds_few_chunks_and_delays_no_call(site, monkeypatch):
-    monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
-    monkeypatch.setattr(attachment, "MAX_QUEUED_BYTES", 1000)
-    monkeypatch.setattr(attachment, "REST_S", 5.0)
-    write(site, bytes(30_000))
-    [reader] = start_readers(site, 1)
-    site.service.run(2)
-
-    assert result(reader, reader.calls.propose(b"y"), 1) == 3
-    assert 1000 < reader.process.attachment._download.queued_bytes < 5000
-
-    monkeypatch.setattr(attachment, "REST_S", 0.001)
-    site.service.run(5)
-    until_copied([reader])
-
-
-def test_restores_wait_while_the_owner_captures_its_state(site, monkeypatch):
-    monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
-    write(site, bytes(30_000))
-    [reader] = start_readers(site, 1)
-    reader.site.traps["restore"] = lambda _: site.runtime.node.parts.behaviour.work.begin(capture)
-
-    def capture():
-        site.host.slicer.linger(5000)
-
-    site.service.run(4)
-
-    assert reader.process.attachment._download.received_bytes < 5000
-    until_copied([reader])
-
-
 def test_end_of_an_earlier_restore_does_not_cut_the_next_snapshot_off(site, monkeypatch):
     monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
     write(site, bytes(5000))
@@ -139,15 +107,3 @@ def test_end_of_an_earlier_restore_does_not_cut_the_next_snapshot_off(site, monk
     reader.process.attachment._follow_afresh(0)
 
     until_copied([reader])
-
-
-def test_worker_that_takes_over_frees_its_copy(site):
-    [reader] = start_readers(site, 1)
-    until_copied([reader])
-    copy = reader.process.attachment.copy
-
-    site.holder.kill()
-    site.service.expect("N12", lambda: "count" in vars(copy.machine.inner))
-
-    with pytest.raises(ReadFailed):
-        copy.state_lock.read(getattr, copy, "machine")

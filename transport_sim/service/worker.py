@@ -486,7 +486,7 @@ class SimRendezvous:
     def _check_may_own(self) -> None:
         worker = self._worker
         last = self._site.last_holder
-        problem = "is a guest" if worker.is_guest else ""
+        problem = "is a guest" if worker.is_guest and not worker.lifecycle.settings.is_dev else ""
         if last is not None and not last.rendezvous.roster.has_edition_of(worker):
             holders = [each for each in self._site.workers if each.holds_up(worker)]
             holders = list(filter(last.rendezvous.roster.has_edition_of, holders))
