@@ -23,7 +23,7 @@ _HUGE_BYTES = 1 << 40
 
 
 def damage_a_file(copy: ClosedCopy) -> None:
-    """Corrupt a byte of a file, truncate it or delete it."""
+    """Corrupt a byte of a file, truncate it or delete it, or repeat a snapshot within its file."""
     files = copy.files
     intact = copy.intact
     rng = copy.rng
@@ -36,12 +36,16 @@ def damage_a_file(copy: ClosedCopy) -> None:
     at = rng.pick((near, near, used - 1 - near))
     # A log that has lost its end looks like a shorter log.
     is_end = name in segments[-1:] + [each.name for each in intact.segments if each.highest >= intact.last]
-    kind = "corrupt" if is_end else rng.pick(("corrupt", "corrupt", "truncated", "missing"))
+    kinds = "corrupt", "repeated" if name in intact.snapshots else "corrupt", "truncated", "missing"
+    kind = "corrupt" if is_end else rng.pick(kinds)
     copy.premise = f"{name} is {kind} at offset {at}"
     if kind == "corrupt":
         files.flip(name, at, rng.between(1, 255))
     elif kind == "truncated":
         files.replace(name, content[:at])
+    elif kind == "repeated":
+        files.replace(name, 2 * content)
+        at = files.size(name)  # only its end can show that
     else:
         files.delete(name)
     if name in segments and segments[0] in files.names():  # or else the log looks compacted

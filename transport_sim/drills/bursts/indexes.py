@@ -134,6 +134,14 @@ def _check_summary(rng: RandomSource) -> None:
             check_equal("C7", f"for a prefix, {what}", summary.may_have_changed(key, True, 10 + start), has_changed)
 
 
+def _check_pieces(rng: RandomSource) -> None:
+    """A snapshot in the earliest format combines small pairs, but only until they fill a piece."""
+    commands = small("kv_commands")
+    per_piece = rng.pick((1, 2, 4))
+    pairs = [(key, bytes(commands.PIECE_BYTES // per_piece - len(key))) for key in KEYS]
+    check_equal("N11", "the number of pieces", len(list(commands.encode_pairs(pairs))), len(KEYS) // per_piece)
+
+
 def run(rng: RandomSource) -> None:
     """Run one burst."""
     burst = IndexBurst(rng)
@@ -141,5 +149,6 @@ def run(rng: RandomSource) -> None:
     for _ in range(STEPS):
         burst.step()
     burst.finish()
+    _check_pieces(rng)
     for _ in range(8):
         _check_summary(rng)

@@ -8,13 +8,13 @@ from functools import partial
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
-from . import entries, indexes, results, store
+from . import entries, indexes, origins, results, store
 
 SECONDS_PER_BURST = 2  # of a run; bursts then take about 3 % of its time
 
 Burst = Callable[[RandomSource], None]
 
-BURSTS: tuple[tuple[str, Burst], ...] = (
+_FREQUENT: tuple[tuple[str, Burst], ...] = (
     ("commands", partial(store.run, store.StoreBurst)),
     ("queue commands", partial(store.run, store.QueueBurst)),
     ("entries for the store", partial(entries.run, entries.StoreEntries)),
@@ -23,9 +23,9 @@ BURSTS: tuple[tuple[str, Burst], ...] = (
     ("entries for a user's machine", partial(entries.run, entries.MachineEntries)),
     ("cache commands", partial(store.run, store.CacheBurst)),
     ("commands during upgrades", store.run_upgrades),
-    ("results", results.run),
     ("changes to indexes", indexes.run),
 )
+BURSTS = (*_FREQUENT, ("results", results.run), *_FREQUENT, ("first entries", origins.run))
 
 
 def run_bursts(seed: int, seconds: float) -> None:

@@ -5,10 +5,12 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from quorate.actors.storage import first_limits
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines import revocations, session_commands
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.storage.errors import DamagedStorage
 from quorate.transport_sim.workloads.store import encode, small
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -30,6 +32,8 @@ def check_arguments(rng: RandomSource) -> None:
     refusal("C1", f"a command with the numbers {numbers}", ValueError, session_commands.in_session, *numbers, b"")
     limits: Any = rng.pick(({"window": number}, {"window": 2.0}, {"windows": 2}))
     refusal("C5", f"the limit {limits}", InvalidConfig, partial(SessionLimits, **limits))
+    short = truncated(rng, first_limits.encode(SessionLimits())[:20])
+    refusal("A6", "a truncated file of limits", DamagedStorage, first_limits.decode, short)
     revocations.check_name("bob")
     name = rng.pick((7, "", "-bob", "b b", "secret" * 11))
     error = refusal("A9", f"the token name {name!r}", InvalidConfig, revocations.check_name, name)

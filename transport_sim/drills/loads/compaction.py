@@ -47,6 +47,38 @@ def long_snapshots(drill: Drill, has_learner: bool) -> None:
     drill.require(elections <= max_elections, "N9", "snapshots cause a needless election")
 
 
+def missed_slots(drill: Drill) -> None:
+    """Write in bursts that jump far into a slot. A voter then waits for its next one, unless its log is too long."""
+    drill.start()
+    for server in drill.servers:
+        server.host.snapshot_us = 1000 * TIMEOUT_MS // 3
+    known = [len(server.saves) for server in drill.servers]
+    max_entries = MAX_THRESHOLDS * drill.config.snapshot_entries
+    for count in (6, 3) * 8:  # a slot has seven entries, so each burst ends at every position
+        drill.succeeded([drill.propose() for _ in range(count)], "N9", "a burst")
+        drill.run(2 * TIMEOUT_MS // 3 + PROMPT_MS)
+        longest = max(host.node.log.applied_index - host.snapshot_index for host in drill.cluster.hosts)
+        drill.require(longest < max_entries, "N9", f"a member waits for its slot after {longest} entries")
+    pairs = [pair for each, count in zip(drill.servers, known, strict=True) for pair in pairwise(each.saves[count:])]
+    entries = sorted(b.entry for a, b in pairs if b.entry - a.entry < max_entries)
+    is_apart = all(b - a >= max_entries // 4 for a, b in pairwise(entries))
+    drill.require(is_apart, "N9", f"voters leave each other less than half a slot: they save the entries {entries}")
+
+
+def failing_snapshots(drill: Drill) -> None:
+    """A snapshot that fails stays due. One that waits for a longer log is due once the disk is full."""
+    drill.start()
+    host = drill.leader.host
+    host.failing_snapshots = 1.0
+    drill.write(drill.command(size_bytes=4 * drill.config.snapshot_bytes))
+    drill.run(PROMPT_MS)
+    host.failing_snapshots = 0.0
+    drill.expect(lambda: host.snapshot_index > 0, "N8", "the retry of a snapshot", 3 * TIMEOUT_MS)
+    drill.write(drill.command(size_bytes=drill.config.snapshot_bytes))
+    host.disk.space.fill()
+    drill.expect(lambda: drill.leader.saves[-1].entry == host.node.log.applied_index, "N10", "compacting a full disk")
+
+
 def requested_snapshots(drill: Drill) -> None:
     """Ask all members for a snapshot, as a new version does. Only their restores have shown that it will stall them."""
     stall_ms = drill.rng.between(TIMEOUT_MS // 4 + 10, TIMEOUT_MS // 3)

@@ -171,6 +171,8 @@ class Drill:
     def rest(self) -> None:
         """Check that members with nothing to do wake only for heartbeats, and for a timer now and then."""
         self.run(PROMPT_MS)
+        has_limits = self.leader.sessions.amendment(self.config.feature_level) is None
+        self.require(has_limits, "C5", "the leader has not put its session limits in force")
         rounds = 6
         before = [server.batches for server in self.servers]
         self.run(rounds * HEARTBEAT_MS)

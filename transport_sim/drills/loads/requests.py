@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 from quorate.raft.changes import LEARNER, REMOVED, Change
 from quorate.raft.driver.blocking_queries import StopWaiting, WaitFor
+from quorate.raft.driver.deferred_responses import can_defer
 from quorate.raft.driver.requests import LINEARIZABLE, STALE, Backup, Propose, Read, ReadAll
 from quorate.raft.errors import InvalidCommand, ProposalRefused, ReadFailed, TooManyReads
 from quorate.raft.events.observer import TRACE, MessageReceived, MessageSent
 from quorate.raft.machines.session_commands import plain
+from quorate.raft.messages import AppendAccepted
 from quorate.transport_sim.world.delays import DiskSpeed
 from quorate.transport_sim.world.machine import Query
 from quorate.transport_sim.world.runtime import Replies
@@ -76,6 +79,10 @@ def narrow_windows(drill: Drill) -> None:
     drill.succeeded([drill.propose() for _ in range(4)], "O3", "a write")
     drill.expect(lambda: slower.node.log.durable_index == log.last_index, "O3", "replication to a slower follower")
     drill.write()
+    node = drill.leader.host.node
+    junk: Any = "junk"
+    for response in AppendAccepted(slower.id, node.term, junk), AppendAccepted(junk, node.term, 1):
+        drill.require(not can_defer(node, response), "A3", f"the leader takes {response} for a routine response")
     transfer = Call(drill)
     drill.leader.host.transfer(slower.id, transfer)
     drill.succeeded([transfer], "L3", "a transfer to a slower follower")

@@ -9,7 +9,7 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.transport_sim.world.rng import RandomSource
 
-from . import amnesia, compaction, fitness, mistakes, overload, requests, sharing, stops
+from . import amnesia, compaction, downloads, fitness, mistakes, overload, requests, sharing, stops
 from .drill import TIMEOUT_MS, Drill
 from .journal import Journal, Revised
 
@@ -20,6 +20,7 @@ _TYPED = {"machine": Journal}
 _COMPARED = {"nodes": 2, "machine": Journal, "snapshot_chunk_bytes": 64}  # by which even this state is large
 _NARROW = {"nodes": 3, "window_messages": 1, "max_append_entries": 1, "commit_delay_ms": 200}
 _STALLING = {"nodes": 3, "snapshot_entries": 4}
+_NO_TAIL = {"nodes": 3, "snapshot_tail_entries": 1}
 _AMORTIZED = {"snapshot_growth_percent": 50}  # as with the default thresholds
 _EXPLICIT = {"snapshot_growth_percent": 0}
 
@@ -56,6 +57,11 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "an empty majority": (amnesia.empty_majority, {"nodes": 3}),
     "a stale copy": (amnesia.stale_copy, {"nodes": 3, "lease_promise_ms": TIMEOUT_MS}),
     "a lost commit": (amnesia.lost_commit, {"nodes": 3}),
+    "boards": (downloads.boards, _NO_TAIL | {"snapshot_entries": 3}),
+    "an overtaken capture": (downloads.overtaken_capture, _COMPARED | _NO_TAIL),
+    "overtaken reads": (downloads.overtaken_reads, _NO_TAIL),
+    "long snapshots and bursts": (compaction.missed_slots, {"nodes": 2, "snapshot_entries": 2}),
+    "failing snapshots": (compaction.failing_snapshots, {"snapshot_bytes": 4000} | _AMORTIZED),
 }
 """The function of each drill, and the arguments of its `Drill`."""
 

@@ -101,6 +101,7 @@ def share_slices(drill: Drill) -> None:
         readers[-1].back_up()
         write = drill.propose()
         drill.run(PROMPT_MS // 2)
+        drill.require(getattr(server.actor, "is_working", False), "N11", "a member hides that it is capturing")
         if stops:
             host.crash()
         drill.answered([write], "N11", "a write during a capture", capture_ms - PROMPT_MS)

@@ -44,6 +44,8 @@ class UnwrappedHost:
         may_stop: the error with which it is right to stop, if any.
         error: why it has stopped.
         has_asked: set whenever a `PreVoteRequest` of it arrives.
+        had_agreed: whether it was a leader that `has_agreed` before its current batch.
+        idle_ticks: how often its timer has fired since the cluster was last active.
     """
 
     release: type[Any]
@@ -55,6 +57,8 @@ class UnwrappedHost:
         self.may_stop: type[Exception] | tuple[type[Exception], ...] | None = None
         self.error: Exception | None = None
         self.has_asked = False
+        self.had_agreed = False
+        self.idle_ticks = 0
         self.actor: SimActor | None = None
         self.is_witness = id in cluster.first.witnesses
         self._cluster = cluster
@@ -62,7 +66,7 @@ class UnwrappedHost:
         scheduler = cluster.scheduler
         self.disk = SimDisk(scheduler, rng.fork("disk"), DiskSpeed(), self.tell, lambda _: None, self.is_witness)
         self.clock = SimClock(scheduler, 0, 0)
-        self.timer = SimTimer(scheduler, self.clock, self.tell)
+        self.timer = SimTimer(scheduler, self.clock, self._ring)
         self.notes = SimNotes(rng.fork("notes"))
         self.send = partial(cluster.network.send, id)
         self._wall = SimWall(scheduler, rng.fork("wall"))
@@ -90,6 +94,8 @@ class UnwrappedHost:
             node, self.machine, SessionLimits(), new_store=self._new_store, wall=self._wall, notes=self.notes
         )
         self.sessions: Any = stack.sessions
+        if stack.sessions is not None and cluster.compare_ms:
+            stack.sessions.state.every_ms = cluster.compare_ms
         self.store: Any = stack.store
         self._replay = stack.replay
         behaviour = server_actor(
@@ -120,6 +126,10 @@ class UnwrappedHost:
         store = store_beside(machine)
         return store if self.can_add or store is None else _EarlierStore(store)
 
+    def _ring(self, tick: object) -> None:
+        self.idle_ticks += 1
+        self.tell(tick)
+
     def _end_batch(self) -> None:
         self._batches += 1
         if self._batches % MAX_BATCHES == 0:
@@ -128,6 +138,7 @@ class UnwrappedHost:
                 raise InvariantError("P1", f"{self} spins")
             self._counted_us = now_us
         self._cluster.after_batch(self)
+        self.had_agreed = self.node.leading is not None and not self.is_witness and self.has_agreed
 
     def _fail(self, error: Exception) -> None:
         if type(error) is InvariantError:
@@ -157,6 +168,7 @@ class UnwrappedCluster:
         committed: each committed entry, with the feature level as of it.
         is_rough: whether messages are lost, and leaders are disturbed.
         active_us: when a member last appended an entry, or got another message than a heartbeat or its response.
+        compare_ms: replaces the minute after which members compare their states, unless it is 0.
     """
 
     def __init__(self, rng: RandomSource, members: int, has_witness: bool) -> None:
@@ -177,6 +189,7 @@ class UnwrappedCluster:
         self.replicas = [host for host in self.hosts.values() if not host.is_witness]
         self.committed: list[tuple[Entry, int]] = []
         self.active_us = 0
+        self.compare_ms = 0
         self._faults = FAULTS if self.is_rough else 0
         self._appended = (0, 0)  # the term and the index of the last entry
         self._stalled_us = 0  # until when a transfer of the leadership stalls
@@ -216,7 +229,8 @@ class UnwrappedCluster:
         if (log.last_term, log.last_index) <= (term, index):
             return
         self._appended = log.last_term, log.last_index
-        self.active_us = self.scheduler.now_us
+        self._note_activity()
+        self._check_agreements(host, index)
         if not (self._faults and self.rng.happens(0.4)):
             return
         if log.last_term > term:
@@ -225,6 +239,18 @@ class UnwrappedCluster:
             self._faults -= 1
             for victim in self.rng.pick(([host], [self.rng.pick(self.replicas)], self.replicas)):
                 self.scheduler.after(self.rng.between(0, 3_000), self._crash, victim)
+
+    def _note_activity(self) -> None:
+        self.active_us = self.scheduler.now_us
+        for host in self.replicas:
+            host.idle_ticks = 0
+
+    def _check_agreements(self, leader: UnwrappedHost, known: int) -> None:
+        """Once the members have agreed on their machine, a new entry about it must change the version."""
+        log = leader.node.log
+        for entry in map(log.entry, range(max(known, log.applied_index) + 1, log.last_index + 1)):
+            if names_machine(entry) and entry.data[1:5] == entry.data[5:9] and leader.had_agreed:
+                raise InvariantError("M15", f"{leader} proposes the version that is in force")
 
     def _stall(self, leader: UnwrappedHost) -> None:
         """Have a leader refuse its own proposals, during a transfer that fails."""
@@ -240,7 +266,7 @@ class UnwrappedCluster:
     def _deliver(self, receiver: str, message: Message) -> bool:
         now_us = self.scheduler.now_us
         if not isinstance(message, Heartbeat | HeartbeatEcho):
-            self.active_us = now_us
+            self._note_activity()
             if type(message) is PreVoteRequest:
                 self.hosts[message.sender].has_asked = True
         if type(message) is MachineNote and not message.asks and self._faults and self.rng.happens(0.3):

@@ -82,12 +82,14 @@ class Unnamed:
     def __init__(self) -> None:
         self.total = 0
         self.in_force = 1
+        self.captures = 0
 
     def apply(self, command: bytes) -> list[int]:
         self.total += command == ADD
         return [self.total, self.in_force]
 
     def snapshot(self) -> Iterable[bytes]:
+        self.captures += 1
         return [b"%d" % self.total]
 
     def restore(self, chunks: Iterable[bytes]) -> None:

@@ -25,6 +25,7 @@ from .cluster import TIMEOUT_US, UnwrappedCluster, UnwrappedHost
 from .machines import Visits
 
 QUIET_TIMEOUTS = 9  # longer than any pause between two polls
+MAX_IDLE_TICKS = 3 * QUIET_TIMEOUTS - 2  # fewer than heartbeats; the election timer accounts for at most half
 DETECTION_TIMEOUTS = 20  # well below the minute after which members compare their states anyway
 
 
@@ -171,6 +172,17 @@ class Operator:
         cluster.expect(
             "M15", "the members do not fall quiet", lambda: cluster.scheduler.now_us > cluster.active_us + quiet_us
         )
+        for host in cluster.running:
+            if host.node.leading is None and host.idle_ticks > MAX_IDLE_TICKS:
+                raise InvariantError("O3", f"the timer of {host} fires {host.idle_ticks} times without a cause")
+
+    def _keep_log(self) -> None:
+        self.cluster.config = self.cluster.config.replaced(snapshot_entries=10_000)
+
+    def _await_agreement(self) -> None:
+        replicas = self.cluster.replicas
+        problem = "the members do not agree on their machine"
+        self.cluster.expect("M15", problem, lambda: all(host.has_agreed for host in replicas))
 
     # Each of these ends a story.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -18,6 +18,7 @@ from quorate.transport_sim.world.rng import RandomSource
 
 from .client import encoded
 from .cluster import WAIT_TIMEOUTS, UnwrappedCluster, UnwrappedHost, names_machine
+from .duties import DUTIES, Duties
 from .machines import ADD, LaterVisits, Migrating, Misnamed, Namesake, Subclass, Unnamed, Visits, tally
 from .operator import Operator
 
@@ -159,9 +160,6 @@ class Stories(Operator):
         self._end(self.client.visit)
         self._check_greetings(is_store_only=False)
 
-    def _keep_log(self) -> None:
-        self.cluster.config = self.cluster.config.replaced(snapshot_entries=10_000)
-
     # Versions
 
     def migrate_late(self) -> None:
@@ -214,11 +212,6 @@ class Stories(Operator):
             self.cluster.expect("N1", "no snapshot is taken", lambda: all(host.disk.snapshots for host in replicas))
         self.deploy_mistake(tally(3, 3))
         self.deploy(release, replicas)
-
-    def _await_agreement(self) -> None:
-        replicas = self.cluster.replicas
-        problem = "the members do not agree on their machine"
-        self.cluster.expect("M15", problem, lambda: all(host.has_agreed for host in replicas))
 
     def _raise_version(self, old: int) -> None:
         *others, last = self.rng.shuffle(self.cluster.replicas)
@@ -289,18 +282,19 @@ ROTATION: tuple[tuple[int, Callable[[Stories], None]], ...] = (
     (3, Stories.migrate_late),
     (3, partial(Stories.raise_versions, release=tally(1, 2))),
 )
-PERIOD = 2  # every other seed has a story
+PERIOD = 2  # every other seed has one of these, and some of the others one of `DUTIES`
 
 
 def play_story(seed: int) -> int:
     """Play the story of a seed, if it has one, and return its number of events."""
-    number, offset = divmod(seed, PERIOD)
-    if offset:
+    number, is_duty = divmod(seed % (PERIOD * len(ROTATION)), PERIOD)
+    lives: Sequence[tuple[int, Callable[[Any], None]]] = DUTIES if is_duty else ROTATION
+    if number >= len(lives):
         return 0
-    replicas, play = ROTATION[number % len(ROTATION)]
+    replicas, play = lives[number]
     has_witness = replicas == 2
     cluster = UnwrappedCluster(RandomSource(seed).fork("unwrapped "), replicas + has_witness, has_witness)
-    stories = Stories(cluster)
+    stories = Duties(cluster) if is_duty else Stories(cluster)
     muted = MUTED.set(True)
     try:
         play(stories)
