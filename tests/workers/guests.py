@@ -22,9 +22,12 @@ from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_zmq.sockets.address import Address
+from tests.workers.guest_drills import drill_guests
 
 PATIENT_S = 10.0
 MAX_GUESTS = 3
+DRILL_SHARE = 0.6  # of the runs that allow it
+PRIVATE = "tenure", "failure", "has_left", "is_removed", "yield_reason"
 SERVICE = Address("service", 7000)
 
 
@@ -76,8 +79,7 @@ class Guests(Workload):
         guest = self._pick()
         guest.log("has a connection that stalls")
         for pipe in guest.remote_pipes:
-            pipe.is_stalled = True
-            pipe.peer.is_stalled = True
+            pipe.stall()
 
     def _mislead_guest(self):
         """Let a guest reach only a member that has just stopped receiving, and does not know that yet."""
@@ -175,17 +177,70 @@ class Guests(Workload):
                 return f"{key} is lost, or exists although it was refused"
         return None
 
+    def epilogue(self):
+        service = self.service
+        plan = service.plan
+        is_calm = len(service.sites) == 1 and not any(each.has_harsh_steps for each in plan.workloads)
+        if not (is_calm and "partition" in plan.kinds and service.rng.fork("guest drill").happens(DRILL_SHARE)):
+            return
+        (site,) = service.sites.values()
+
+        def new_guest(mishap=None):
+            guest = Guest(site, f"g{len(self._started)}", is_drilled=True)
+            guest.mishap = mishap
+            self._started.append(guest)
+            return guest
+
+        self._vanish()
+        service.buffer_bytes = 1 << 17
+        drill_guests(site, new_guest)
+
     def _vanish(self):
         for guest in self._started:
             guest.vanish()
 
 
 class RemotePipe(SimPipe):
+    """The member's end of a connection, which must keep the fate and the tenure of its host to itself."""
+
     is_stalled = False
+    has_admitted = False
+
+    def send(self, *messages):
+        for kind, *arguments in messages:
+            if kind == "admitted":
+                self.has_admitted = True
+            elif kind == "refused" or (kind == "view" and any(map(arguments[0].get, PRIVATE))):
+                raise InvariantError("H14", f"{self._worker} sends {kind} {arguments} to a guest")
+        super().send(*messages)
+
+    def stall(self):
+        self.is_stalled = True
+        self.peer.is_stalled = True
+
+    def reset(self):
+        for end in (self, self.peer):
+            end._worker.loop.call_soon(partial(_break, end))
 
     def _read(self):
         if not self.is_stalled:
             super()._read()
+
+
+class GuestPipe(RemotePipe):
+    """The guest's end."""
+
+    def send(self, *messages):
+        guest = self._worker
+        for kind, *arguments in messages:
+            if kind == "visit" and guest.mishap:
+                cluster, index, now_ms = arguments
+                messages = [(kind, *guest.mishap(self, cluster, index), now_ms)]
+            elif kind == "enter":
+                guest.connection = self
+            if (kind == "enter" and not self.peer.has_admitted) or (kind == "clock" and self.is_closed):
+                raise InvariantError("H14", f"{guest} sends {kind!r} to a member that does not serve it")
+        super().send(*messages)
 
 
 class Guest:
@@ -195,14 +250,16 @@ class Guest:
         visited: the members that it has used through their guest ports.
         only: the one host that it can reach, if it cannot reach all.
         latest, last_read: the last key that it has created, and the last that it has read.
+        connection: the last pipe through which it has entered a member.
+        mishap: takes the pipe, cluster and index of each visit, and returns the cluster and index that arrive.
     """
 
     pid = 0
     is_alive = True
     is_frozen = is_closing = is_done = False
-    only = latest = last_read = None
+    only = latest = last_read = connection = mishap = None
 
-    def __init__(self, site, name):
+    def __init__(self, site, name, *, is_drilled=False):
         service = self.service = site.service
         rng = self.rng = service.rng.fork(name)
         self.site = site
@@ -210,13 +267,13 @@ class Guest:
         self.pipes = []
         self.visited = set()
         self.loop = WorkerLoop(self)
-        self._is_on_host = rng.happens(0.25)
-        self._skew_ms = 0 if self._is_on_host else rng.pick((-1, 1)) * rng.between(1, 10**7)
+        self._is_on_host = rng.happens(0.25) and not is_drilled
+        self.skew_ms = 0 if self._is_on_host else rng.pick((-1, 1)) * rng.between(1, 10**7)
         self._ips = {id: f"192.0.2.{number}" for number, id in enumerate(service.sites, 1)}
         release = rng.pick([site.release, *(each.release for each in site.started)])
         machine = partial(service.releases.machine, site.host.id, make=release)
         settings = service.machines.settings(site.host, machine, guest=True)
-        if rng.happens(0.5):
+        if rng.happens(0.5) and not is_drilled:
             settings = replace(settings, peers={}, discover=SERVICE)
         of_member = replace(service.machines.ports(site.host, self.loop, release), clock=self, resolver=self)
         ports = ProcessPorts(lambda _: of_member, None, [], lambda _: self)
@@ -243,8 +300,7 @@ class Guest:
     def reset(self):
         self.log("loses its connection")
         for pipe in self.remote_pipes:
-            for end in (pipe, pipe.peer):
-                end._worker.loop.call_soon(partial(_break, end))
+            pipe.reset()
 
     def close(self):
         async def close():
@@ -273,7 +329,7 @@ class Guest:
     # Its ports
 
     def now_ms(self):
-        return self.site.host.now_ms + self._skew_ms
+        return self.site.host.now_ms + self.skew_ms
 
     async def look_up(self, name):
         """Answer with most of the hosts that run, and with some that do not."""
@@ -290,7 +346,7 @@ class Guest:
         for id, site in self.service.sites.items():
             is_there = address.host == self._ips[id] or str(address) == site.host.address
             if is_there and self.only in (None, id) and site.runtime is not None and site.holder.process.owner:
-                near = RemotePipe(self)
+                near = GuestPipe(self)
                 far = RemotePipe(site.holder)
                 near.peer = far
                 far.peer = near
