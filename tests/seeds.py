@@ -34,7 +34,8 @@ MIXES = (
 )
 # The rest of the 40 seeds repeat the first rows, but with other drills.
 SECOND_DRILLS = {"canaries": "handovers", "stalls": "successions", "outages": "windows"}
-MIXES += tuple((SECOND_DRILLS.get(leaders, leaders), companions) for leaders, companions in MIXES[:16])
+MIXES += tuple((SECOND_DRILLS.get(leaders, leaders), companions) for leaders, companions in MIXES[:15])
+MIXES += (("crons", ""),)
 
 
 def cluster(seed):

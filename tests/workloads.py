@@ -10,6 +10,7 @@ from collections import Counter
 from quorate import Simulation
 from quorate.transport_sim.replay.users_runs import shrink
 from quorate.transport_sim.world.rng import RandomSource
+from tests.crons.crons import Crons
 from tests.deploys.deploys import Deploys
 from tests.deploys.drills import Canaries, Drill, Heals, Outages, Stalls
 from tests.deploys.rollouts import Releases
@@ -37,6 +38,7 @@ WORKLOADS = {
         Jobs,
         Leases,
         Schedules,
+        Crons,
         Queues,
         Deploys,
         Releases,
@@ -60,6 +62,8 @@ def simulation(seed, *workloads):
         return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
     if workloads == (Workers, Apps):  # its drills need a single member, and take most of the time
         return Simulation(seed, 1, seconds=1, workloads=workloads)
+    if Crons in workloads:
+        return Simulation(seed, 1, seconds=0.1, workloads=workloads)
     if Replicas in workloads:
         return Simulation(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
     if issubclass(workloads[0], Drill):

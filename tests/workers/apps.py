@@ -63,7 +63,6 @@ class Apps(Workload):
     def __init__(self, service):
         super().__init__(service)
         self.is_drilling = False
-        self.offset_ms = 0
         self.runs = []
         self.next_ticks = []
         self.tokens = set()
@@ -80,7 +79,7 @@ class Apps(Workload):
             site.worker_type = partial(App, partial(Program, self))
 
     def wall_ms(self):
-        return START_MS + int(1000 * self.service.now_s()) + self.offset_ms
+        return START_MS + int(1000 * self.service.now_s())
 
     def begin(self, worker):
         worker.spawn(worker.program.work)

@@ -1,4 +1,4 @@
-"""Drills for schedules (H13). See `apps.py`."""
+"""Drills for schedules in threads (H13). See `apps.py`, and `tests/crons` for those that need no threads."""
 
 from functools import partial
 from unittest.mock import patch
@@ -175,28 +175,6 @@ def overwrite_the_keys(apps, site):
     site.service.run(1)
     app, _ = next_run(apps, lambda app, tick: tokens.append(tick.token))
     app.require("H13", tokens == [max(apps.tokens)], f"has a tick with {tokens}, which is not the token of the jobs")
-
-
-@drill("crash")
-def use_up_the_attempts(apps, site):
-    """The store says that the third attempt at a tick has begun in a process that is gone."""
-    app, _ = next_run(apps)
-    site.service.run(0.3)
-    doomed = stored(app)._replace(has_begun=True, is_running=True, holder="gone/1", attempts=3)
-    with apps.log.expecting("H13", "giving up"):
-        app.call(app.member.put, PREFIX + b"report", doomed.encode())
-        _, tick = next_run(apps)
-    app.require("H13", 1000 * tick.at.timestamp() > doomed.next_ms, f"runs {tick}, which was given up")
-
-
-@drill("clock-jump")
-def correct_the_clock(apps, site):
-    next_run(apps)
-    site.service.run(0.4)
-    with apps.log.expecting("H13", "the clock has gone back"):
-        apps.offset_ms -= 4 * 3_600_000
-        next_run(apps, seconds=4)
-    apps.offset_ms = 0
 
 
 @drill("rolling-restart")
