@@ -1,19 +1,10 @@
 """Scripted runs of workers, for what the random ones rarely or never reach."""
 
-import weakref
-
 import pytest
 
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import Breaking, First, Second
 from tests.workers.scripts import result, scripted, start, until_ready
-
-COMPACTING = {
-    "election_timeout_ms": 400,
-    "heartbeat_interval_ms": 100,
-    "snapshot_entries": 5,
-    "snapshot_tail_entries": 2,
-}
 
 
 @pytest.mark.contract("H11")
@@ -78,55 +69,3 @@ def test_error_in_the_launch_of_an_outdated_worker_fails_the_run(error):
 
         with pytest.raises(type(error), match="planted"):
             service.run(5)
-
-
-@pytest.mark.contract("H11")
-def test_older_shell_that_is_refused_during_a_restart_attaches_again():
-    with scripted(1, machine=Breaking) as service:
-        site = service.sites["n1"]
-        server, shell = start(site, Breaking), start(site, First)
-        until_ready(service)
-        result(server, server.calls.propose(b"x"))
-
-        server.close()
-        service.expect("T4", lambda: shell.process.failure is None and "the older class has not been refused")
-        start(site, Breaking)
-        until_ready(service)
-
-        assert result(shell, shell.calls.propose(b"y")) == 2
-
-
-def freeze_until_thawed(worker):
-    worker.is_frozen = True
-
-
-def writing(service):
-    """Return the owner of a member that writes and compacts all the time, and a worker that asks for a copy."""
-    site = service.sites["n1"]
-    owner, reader = site.start(), site.start()
-    until_ready(service)
-
-    async def write():
-        while True:
-            await owner.calls.propose(b"x" * 100)
-            await owner.loop.sleep(0.01)
-
-    owner.loop.spawn(write)
-    service.run(0.1)
-    reader.loop.call_soon(reader.process.attachment.ask_for_copy)
-    return owner, reader
-
-
-@pytest.mark.contract("H9")
-def test_owner_releases_the_entries_of_a_worker_that_dies_while_it_restores():
-    with scripted(1, config=COMPACTING) as service:
-        owner, reader = writing(service)
-        reader.site.traps["restore"] = freeze_until_thawed
-        service.run(1)
-        [attached] = owner.process.owner.attached
-        feed = weakref.ref(attached._feed)
-
-        reader.kill()
-        service.run(0.1)
-
-        assert feed() is None

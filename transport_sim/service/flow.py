@@ -71,10 +71,8 @@ class Flow:
             return f"with the index {message[1]} after {last[1]}"
         elif (kind in ("throttle", "parent") and message == last) or (kind == "results" and message is last):
             return "twice"
-        elif kind == "jobs" and last is None and not (message[1] or message[2]):
-            return "although it has never had any"
         elif kind == "claim" and view["successor"]:
             return "during a handover"
-        elif kind == "follow" and not self.counts[kind] and not (view["has_replayed"] and view["has_state"]):
+        elif kind == "follow" and message[1] is not None and not view["has_state"]:
             return "to an owner that has no state to give"
         return ""

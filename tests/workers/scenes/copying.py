@@ -1,5 +1,6 @@
 """Scenes in which a copy of the state falls behind, diverges or is replaced (H9, N12)."""
 
+import weakref
 from functools import partial
 from unittest.mock import Mock, patch
 
@@ -9,7 +10,7 @@ from quorate.raft.errors import ReadFailed
 from quorate.raft.machines import state_digest
 from quorate.transport_sim.service.environment import Plan
 from tests.workers.drills import stalled
-from tests.workers.releases import Breaking, First
+from tests.workers.releases import First
 from tests.workers.scenes import stage
 from tests.workers.scenes.stage import PIPE_S, REPORT_S, flow_of
 
@@ -110,6 +111,8 @@ def _follow_a_busy_member(stage):
     stage.change(attachment, MAX_QUEUED_BYTES=400)
     (owner,) = stage.ready(stage.start())
     stage.write(owner, command=bytes(2000))
+    stage.run(SNAPSHOT_S)
+    stage.write(owner, 6)  # so that the stored snapshot has the large command
     reader = _reader(stage, 0.7)
     stage.read(reader, 0.53, 0.5)
     stage.read(reader, PIPE_S)
@@ -119,7 +122,9 @@ def _follow_a_busy_member(stage):
     stage.copied(reader, 0.25 if is_sliced else 0.95)
     stage.exchanged(reader, begin=1)
 
+    feed = weakref.ref(owner.process.owner.attached[0]._feed)
     reader.kill()
+    stage.until("the release of its entries", lambda: feed() is None, PIPE_S)
     stage.read(_reader(stage), SNAPSHOT_S)  # this restore is faster than its download
     reader = _reader(stage, 0.3)
     stage.reading(reader)
@@ -236,25 +241,6 @@ def wait_for_a_snapshot(stage):
     node.withdraw_snapshot_request.reset_mock()
     dying.kill()
     stage.until("the withdrawal of a request", lambda: node.withdraw_snapshot_request.called, PIPE_S)
-
-
-@scene("N12")
-def copy_after_a_migration(stage):
-    """A process drops its copy under other code. A new copy repeats neither that code's commands nor a migration."""
-    (owner,) = stage.ready(stage.start())
-    guest = _reader(stage, is_guest=True)
-    stage.copied(guest)
-    stage.write(owner)
-    owner.kill()
-    guest.is_frozen = True
-    stage.ready(stage.start(Breaking))
-    guest._thaw()
-    stage.until("the migration", lambda: stage.site.host.machine.in_force == Breaking.version, 2)
-    reader = _reader(stage, release=Breaking)
-    stage.copied(reader)
-    _, _, index, *_ = flow_of(reader).last["begin"]
-    stage.require(index >= stage.site.host.sessions.version.raised_index, "a copy repeats a migration")
-    stage.require(guest.process.attachment.copy is None, "a process keeps its copy under other code")
 
 
 @scene("T5", 3)

@@ -44,7 +44,7 @@ def idle(stage):
     stage.write(owner, 10)
     stage.run(began_s + 0.55 - stage.now_s())
     stage.require(6 <= counts["view"] <= 7 and counts["applied"] <= 11, f"an owner sends {counts} in 0.55 s")
-    stage.exchanged(worker, follow=0, parent=1)
+    stage.exchanged(worker, follow=0, jobs=0, parent=1)
     stage.require(not owner.process.node.signals.batch, "every batch costs an idle owner a call")
     metrics = stage.result(stage.begin(worker, worker.process.attachment.scrape, 1), PIPE_S)
     stage.require(metrics == "", f"a member without metrics reports {metrics!r}")
@@ -213,7 +213,8 @@ def leave_one_by_one(stage):
     (owner, worker), *followers = stage.pairs()
     for caller, pair in enumerate(followers):
         stage.result(_leaving(stage, pair[caller], 5), 1)
-        stage.run(WRITE_S)
+        stage.until("the shutdown", lambda runtime=pair[0].lifecycle.runtime: runtime.state.ending, PIPE_S)
+        stage.run(REPORT_S)  # for its last snapshot
         for each in pair:
             with stage.raising(MemberClosed):
                 stage.write(each, at_most=0)

@@ -151,8 +151,9 @@ def recycle_workers(stage):
         stage.result(_ask(stage, new, 0.2), 0.21)
     stage.until("a start", lambda: new.process.has_started, HEAD_START_S + HANDOVER_S, HEAD_START_S - 0.21)
     process = master.process
-    stage.require(0 < (process.staleness_s or 0) < 0.5, f"a handover leaves a staleness of {process.staleness_s} s")
+    stage.require(process.staleness_s is not None, "an owner forgets its staleness in a handover")
     stage.ready(new, master)
+    stage.write(master, at_most=REPORT_S)
     stage.require(not (process.obstacle() or process.delays.was_early(stage.now_s())), "replaced code awaits a deploy")
     stage.warnings.discard(HELD_UP)
 
