@@ -137,6 +137,7 @@ def relay_calls(stage):
     stage.until("its report", lambda: worker.node.leader == owner.node.leader, PIPE_S)
     stage.write(witness[1], at_most=REPORT_S)
 
+    stage.run(2 * REPORT_S)  # a new leader begins in degraded mode, in which the cluster would wait for it (M8)
     follower[0].site.host.pause(3_000_000)
     stage.write(witness[1], at_most=3)
     witness[1].kill()
