@@ -384,7 +384,6 @@ def run_beside_an_old_release(crons, first):
     second = crons.launch("job")
     with patch.object(owner, "TICK_LEASE_LEVEL", 1000), crons.sending(token=0):
         crons.run(3)
-        crons.write(TOKEN, SharedToken(2**52))
         crons.write(PREFIX + b"old", Progress("every 5 s", 0, is_running=True))
         crons.write(PREFIX + b"orphan", Progress("every 5 s", 0, is_running=True, holder="gone"))
         with crons.sending(progress=1, offer=0):
@@ -392,6 +391,7 @@ def run_beside_an_old_release(crons, first):
             crons.run(10)
         crons.expect_lines("'orphan' was due")
         crons.write(PREFIX + b"old", None)
+        crons.write(TOKEN, SharedToken(2**52))
         first.jobs.begin_stop()
         crons.run(2)
         require(not call.tick.lost, "a stop takes the tenure from a tick")
