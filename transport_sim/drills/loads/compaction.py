@@ -54,7 +54,7 @@ def missed_slots(drill: Drill) -> None:
         server.host.snapshot_us = 1000 * TIMEOUT_MS // 3
     known = [len(server.saves) for server in drill.servers]
     max_entries = MAX_THRESHOLDS * drill.config.snapshot_entries
-    for count in (6, 3) * 8:  # a slot has seven entries, so each burst ends at every position
+    for count in (6, 6, 3) * 7:  # one entry more than two slots, so each burst ends at every position
         drill.succeeded([drill.propose() for _ in range(count)], "N9", "a burst")
         drill.run(2 * TIMEOUT_MS // 3 + PROMPT_MS)
         longest = max(host.node.log.applied_index - host.snapshot_index for host in drill.cluster.hosts)
