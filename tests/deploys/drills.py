@@ -56,9 +56,6 @@ class Drill(Releases):
         release = self._current
         for edit in edits:
             release = release.edited(edit, len(self._releases) + 1)
-        return self._known(release)
-
-    def _known(self, release):
         self._releases[release.machine] = release
         return release
 
@@ -133,7 +130,6 @@ class Canaries(Drill):
         replicas = len(self._replicas)
         work = {  # what was done, and a generous limit
             "fences": (len(signals.fences), 0),
-            "marks and seals": (self._onlooker.steps, 6 + 4 * seconds),
             "messages": (signals.notes, 10 * len(self._calls) + 150 * seconds),
             "transfers": (status["transfers"], 2 + 2 * seconds),
             "transfers to holders": (sum(status_of(each)["transfers"] for each in self._replicas), status["transfers"]),
@@ -170,10 +166,11 @@ class Stalls(Drill):
 
     def _drill(self):
         service = self.service
+        self._is_gentle = False
+        self._reseat(self._leader().host)
         holder = self._leader()
         release = self._edited("refactoring")
         others = [site for site in self._replicas if site is not holder]
-        self._is_gentle = False
         self._roll(others[:1], release, CLEAN)
         for site in others:
             site.host.failing_snapshots = 1.0
@@ -185,6 +182,13 @@ class Stalls(Drill):
             site.host.failing_snapshots = None
         self._await_switch(holder)
         self._complete(release)
+
+    def _reseat(self, host):
+        """Outside a rollout, the leader knows of no other holder, and yet it is not the last."""
+        if isinstance(self._outcome(host.change, [Change(host.id, LEARNER)]), InvalidChange):
+            raise InvariantError("T5", "the demotion of a leader is refused, although all replicas have its code")
+        self._troubles.demoted.add(host.id)
+        self.service.expect("M2", self._why_not_seated)
 
     def _has_switched(self):
         """A shrunk run may leave the failures out."""

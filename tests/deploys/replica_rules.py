@@ -49,6 +49,8 @@ class ReplicaRules:
         self.rollout.on_release_note = partial(self._receive, self.rollout.on_release_note)
         self.rollout.why_not_started = partial(self._why_not_started, self.rollout.why_not_started)
         fetch.begin = partial(self._fetch, fetch.begin)
+        guard.typed.objection = partial(self._examine, guard.typed.objection)
+        guard.typed.release.wants_digest = partial(self._wants_digest, guard.typed.release.wants_digest)
         self._node = node
         self._guard = guard
         self._release = guard.typed.release
@@ -119,12 +121,16 @@ class ReplicaRules:
     def _check_at_fence(self, report):
         plan = self._plan
         covered = self._snapshots.covered
-        has_sealed_state = report.is_certain and 0 < plan.seal_index <= self._node.log.applied_index
+        is_sealed = 0 < plan.seal_index <= self._node.log.applied_index
+        has_sealed_state = is_sealed and report.is_certain
         may_take_over = has_sealed_state and report.is_offered and report.code == plan.target
         self._forbid(report.takes_over and not may_take_over, "would take over without the sealed state")
         self._forbid(report.at_fence and plan.seal_index, "sends its evidence after the seal")
         needed_index = plan.fence_index if has_sealed_state else plan.seal_index or inf
         self._forbid(report.is_saved != (covered >= needed_index), f"misreports its snapshot of entry {covered}")
+        has_holder = set(plan.sources) - {id for id, _, _ in plan.others}
+        self._forbid(self.rollout.is_last_resort != (is_sealed and not has_holder), "misjudges who can save the state")
+        self._forbid(self.rollout.is_pressed, "skips the checks of a small state")
         if not self.rollout.is_replacing:
             self._forbid(self.rollout.is_working == bool(plan.refusal), "misreports whether a switch is at work")
 
@@ -137,6 +143,16 @@ class ReplicaRules:
             self._forbid(release.code and (not is_settled or self._guard.migration.is_untried), "is ready too early")
         return why
 
+    def _examine(self, objection):
+        is_due = self._release.is_foreign and self._guard.may_report_class()
+        self._forbid(not is_due, "checks a state that it is not going to take over")
+        return objection()
+
+    def _wants_digest(self, ask, index):
+        is_judged = not (self._release.is_certain or self._release.is_contradicted)
+        self._forbid(ask(index) and not (is_judged or self._node.leading), "computes a digest that nobody needs")
+        return ask(index)
+
     def _fetch(self, begin, source, now, is_for_disk):
         node = self._node
         release = self._release
@@ -145,10 +161,9 @@ class ReplicaRules:
         is_occupied = self._guard.work.is_busy or self._snapshots.is_busy or node.snapshots.restoring or node.transfer
         is_useless = self._reads.is_leaving or node.log.applied_index < plan.fence_index
         self._forbid(is_occupied or is_useless, "fetches the state at the wrong moment")
-        must_save = plan.seal_index and self._guard.typed.schema.is_lacking
-        self._forbid(
-            is_for_disk and not (must_save and release.is_certain), "means to keep a state that it must replace"
-        )
+        is_unsaved = plan.seal_index and self._snapshots.covered < plan.fence_index
+        must_save = is_unsaved and self._guard.typed.schema.is_lacking
+        self._forbid(is_for_disk and not (must_save and release.is_certain), "means to keep a wrong state")
         if not (must_save or self._reads.parked):
             is_log_long = self._snapshots.has_grown(2) and not self._snapshots.can_save()
             has_cause = release.is_lost or (is_log_long if release.is_foreign else not release.is_certain)

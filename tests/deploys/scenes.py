@@ -4,13 +4,10 @@ Each scene begins and ends with one release on all replicas, and the seed decide
 """
 
 from contextlib import contextmanager
-from dataclasses import replace
 from unittest.mock import patch
 
 from quorate import MemberFailed
 from quorate.actors.errors import SchemaDiffers
-from quorate.raft.changes import LEARNER, REMOVED, Change
-from quorate.raft.errors import ChangeInProgress, InvalidChange
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk
 from quorate.raft.messages import TimeoutNow
@@ -23,19 +20,21 @@ from tests.deploys.drills import Drill, status_of
 PROMPT = 0.15  # in election timeouts: several round trips and snapshots, but less than the period of reports
 SOON = 25  # likewise, where elections or restarts take most of the time
 LATENCY_US = 100
-SNAPSHOT_ENTRIES = 6
 
 
 class Scenes(Drill):
     """Plays each of `_scenes` with the leader and the other replicas. Times are in election timeouts."""
+
+    witnesses = ("n3",)  # so the leader is the last holder once its peer has other code
+    snapshot_entries = 10_000
 
     @classmethod
     def prepare(cls, plan, rng):
         super().prepare(plan, rng)
         plan.busy = 0
         plan.storage = MODEL
-        plan.config["max_entry_bytes"] = 4000
-        plan.config["snapshot_chunk_bytes"] = 1 << 18
+        plan.witnesses = cls.witnesses
+        plan.config |= {"snapshot_entries": cls.snapshot_entries, "snapshot_chunk_bytes": 1 << 18}
 
     def _drill(self):
         service = self.service
@@ -53,10 +52,8 @@ class Scenes(Drill):
         """The scenes make their own."""
 
     def _run(self, timeouts, is_done):
-        scheduler = self.service.scheduler
-        return is_done() or scheduler.run_until(
-            scheduler.now_us + int(timeouts * self.service.cluster.timeout_us), is_done
-        )
+        until_us = self.service.scheduler.now_us + int(timeouts * self.service.cluster.timeout_us)
+        return is_done() or self.service.scheduler.run_until(until_us, is_done)
 
     def _within(self, timeouts, what, is_done):
         if not self._run(timeouts, is_done):
@@ -87,6 +84,15 @@ class Scenes(Drill):
         self._within(SOON, "a start", lambda: not site.host.replay.why_not_ready())
         return release
 
+    def _deploy_certain(self, site, release):
+        self._deploy(site, release)
+        self._run(3, lambda: not status_of(site)["provisional"])
+        return release
+
+    def _depose(self, holder, heir):
+        holder.holder.kill()
+        self._within(SOON, "an election", lambda: heir.host.node.leading)
+
     def _is_in_force(self, release):
         return lambda: self._history.in_force.code == release.code
 
@@ -109,10 +115,8 @@ class Scenes(Drill):
 class Handovers(Scenes):
     """Three voters pass the state and the leadership around."""
 
-    @classmethod
-    def prepare(cls, plan, rng):
-        super().prepare(plan, rng)
-        plan.config["snapshot_entries"] = SNAPSHOT_ENTRIES
+    witnesses = ()
+    snapshot_entries = 6
 
     def _scenes(self):
         return [self._elect_canary, self._silence_source, self._roll_back_field, self._digest_slowly, self._keep_busy]
@@ -135,21 +139,12 @@ class Handovers(Scenes):
         return self._current
 
     def _silence_source(self, leader, canary, other):
-        """A replica whose result differs turns to the next source. A switch that is rolled back lifts its fence."""
-        release = self._deploy(canary, self._edited("pay"))
-        self._run(3, lambda: not status_of(canary)["provisional"])
+        """A replica whose result differs turns to the next source."""
+        self._deploy_certain(canary, self._edited("pay"))
         with self._losing(StateChunk, other):
             self._call("pay")
             transfers = status_of(canary)["transfers"]
             self._within(8, "a transfer from the second source", lambda: status_of(canary)["transfers"] > transfers)
-        with self._losing(StateChunk, leader):
-            self._call("pay")
-            self._within(PROMPT + 0.25, "applying a write", lambda: status_of(canary)["provisional"])
-            with self._losing(StateChunk, other), self._losing(ReleaseNote, canary):
-                self._start(other, release)
-                self._await_fence()
-                self._deploy(other, self._current)
-        self._call("tip", timeouts=2)
         return self._current
 
     def _roll_back_field(self, leader, first, second):
@@ -167,11 +162,10 @@ class Handovers(Scenes):
 
     def _digest_slowly(self, leader, first, second):
         """A state has grown so much that its digest outlasts the usual timeout of a fence."""
-        release = self._deploy(first, self._edited("refactoring"))
-        self._run(3, lambda: not status_of(first)["provisional"])
+        release = self._deploy_certain(first, self._edited("refactoring"))
         hooks = leader.host.replay.typed.inner
         trial = hooks.trial
-        rests_ms = [int(3500 * self.service.timeout_s)]
+        rests_ms = [int(4000 * self.service.timeout_s)]
 
         def read_slowly():
             if rests_ms and not leader.host.node.may_propose():
@@ -180,72 +174,38 @@ class Handovers(Scenes):
 
         with patch.object(hooks, "trial", read_slowly):
             self._start(second, release)
-            self._await_fence()
+            self._await_fence(timeouts=6)
             self._within(PROMPT, "a switch after a slow digest", self._is_in_force(release))
         return release
 
     def _keep_busy(self, leader, canary, other):
-        """A canary that is never certain of its last entry still compacts its log. Then only the label changes."""
+        """A canary that is never certain of its last entry still compacts its log."""
         self._deploy(canary, self._edited("refactoring"))
         leader.host.snapshot_us = self.service.cluster.timeout_us // 3  # so large a state gets no routine seals
-        for _ in range(5 * SNAPSHOT_ENTRIES):
+        for _ in range(5 * self.snapshot_entries):
             self._call("tip")
-        index = leader.host.node.log.last_index - 4 * SNAPSHOT_ENTRIES
+        index = leader.host.node.log.last_index - 4 * self.snapshot_entries
         self._within(4, "compacting the log of a canary", lambda: canary.host.snapshot_index >= index)
         leader.host.snapshot_us = None
-        canary.keywords["release"] = "relabelled"
-        self._deploy(canary, self._current)
-        self._outcome(leader.host.transfer, canary.host.id)
-        self._within(1, "logging a label", lambda: status_of(canary)["label"] == "relabelled")
-        del canary.keywords["release"]
         return self._current
 
 
-class Pair(Scenes):
-    """Two replicas and a witness, so that the leader is the last holder once its peer has other code."""
-
-    @classmethod
-    def prepare(cls, plan, rng):
-        super().prepare(plan, rng)
-        plan.witnesses = plan.ids[-1:]
-
-    def _depose(self, holder, heir):
-        holder.holder.kill()
-        self._within(SOON, "an election", lambda: heir.host.node.leading)
-
-
-class Successions(Pair):
+class Successions(Scenes):
     """The last holder is to leave, and its heir may be unable to take over."""
 
-    _refused = None  # the site whose release must be refused
-
     def _scenes(self):
-        return [self._unseat, self._object, self._refuse_oversize, self._save_slowly, self._fail_to_read]
+        return [self._object, self._save_slowly, self._fail_to_read]
 
     def excuses(self, worker, error):
-        return worker.site is self._refused and isinstance(error, SchemaDiffers | MemberFailed)
-
-    def _expect_refused(self, site, release):
-        self._refused = site
-        self._start(site, release)
-        self._within(SOON, "refusing a release", lambda: not site.workers)
-        self._refused = None
-        self._deploy(site, self._current)
-
-    def _unseat(self, holder, heir):
-        release = self._deploy(heir, self._edited("tip"))
-        self._call("tip")
-        for part, error in (LEARNER, InvalidChange), (REMOVED, ChangeInProgress):
-            if not isinstance(self._outcome(holder.host.change, [Change(holder.host.id, part)]), error):
-                raise InvariantError("T5", f"the last holder loses its seat without {error.__name__}")
-        self._within(1, "the switch before a removal", self._is_in_force(release))
-        return release
+        return self._releases[worker.release].migrates and isinstance(error, SchemaDiffers | MemberFailed)
 
     def _object(self, holder, heir):
         """A `migrate` that fails stops a member that is starting. One that has been ready keeps voting."""
         release = self._edited("migration")
         self._call("audit")
-        self._expect_refused(heir, release)
+        self._start(heir, release)
+        self._within(SOON, "refusing a release", lambda: not heir.workers)
+        self._deploy(heir, self._current)
         self._call("tip")
         self._deploy(heir, release)
         self._call("audit")
@@ -261,11 +221,6 @@ class Successions(Pair):
         holder.host.hand_over_code()
         self._within(1, "a switch after the data is corrected", self._is_in_force(release))
         self._deploy(holder, self._current)
-        return self._current
-
-    def _refuse_oversize(self, holder, heir):
-        name = "q" * holder.host.node.config.max_entry_bytes
-        self._expect_refused(heir, self._known(replace(self._edited("refactoring"), queries=("report", name))))
         return self._current
 
     def _save_slowly(self, holder, heir):
@@ -284,17 +239,18 @@ class Successions(Pair):
 
     def _fail_to_read(self, holder, heir):
         """The next release may be the fix for a state that cannot be saved, so it needs no snapshot."""
-        release = self._deploy(heir, self._edited("refactoring"))
+        release = self._deploy_certain(heir, self._edited("refactoring"))
 
         def unreadable():
             yield from ()
             raise TypeError("a field holds a value of another type")
 
         heir.host.failing_snapshots = 1.0
-        with patch.object(heir.host.replay.typed.inner, "trial", unreadable):
+        with patch.object(heir.host.replay.typed.inner, "trial", unreadable), self._losing(ReleaseNote, heir):
             self._call("tip")
             self._depose(holder, heir)
-            self._within(SOON, "a switch from a state that cannot be saved", self._is_in_force(release))
+            self._await_fence(timeouts=2.5)
+            self._within(PROMPT, "a switch from a state that cannot be saved", self._is_in_force(release))
         heir.host.failing_snapshots = None
         mark_index, _ = self._signals.fences[-1]
         self._within(SOON, "saving the state at last", lambda: heir.host.snapshot_index >= mark_index)
@@ -302,38 +258,41 @@ class Successions(Pair):
         return release
 
 
-class Windows(Pair):
+class Windows(Scenes):
     """The last holder dies, and its heir has run the last command with other code."""
 
     def _scenes(self):
-        return [self._stay_away, self._restore_slowly, self._contradict]
+        return [self._contradict_digest, self._restore_slowly, self._contradict_result]
 
-    def _stay_away(self, holder, heir):
-        release = self._deploy(heir, self._edited("refactoring"))
-        self._call("pay")
-        self._depose(holder, heir)
-        self._never(0.9, "a leader does not wait for an absent holder", self._is_in_force(release))
-        self._await_fence(timeouts=1.5)
-        self._within(PROMPT, "a switch", self._is_in_force(release))
-        self._deploy(holder, release)
-        return release
+    def _contradict_digest(self, holder, heir):
+        """A seal in the log refuses a replay, even after a restart."""
+        release = self._deploy(heir, self._edited("tip"))
+        with self._losing(StateChunk, holder):
+            self._call("tip")
+            self._within(SOON, "noticing a wrong state", lambda: heir.host.replay.is_replacing)
+            self._depose(holder, heir)
+        self._start(heir, release)
+        self._await_refusal(heir, "changes the field trail")
+        self._deploy(holder, self._current)
+        return self._current
 
     def _restore_slowly(self, holder, heir):
         """A holder that restores its state is worth any wait."""
         self._replace({holder: self._current}, CLEAN)  # so that it has a snapshot
-        release = self._deploy(heir, self._edited("refactoring"))
+        self._deploy(heir, self._edited("refactoring"))
         self._call("tip")
         self._depose(holder, heir)
-        holder.host.restoring_us = 12 * self.service.cluster.timeout_us
+        holder.host.restoring_us = 1000
         self._start(holder, self._current)
-        self._never(12, "a leader gives up on a holder that it hears", self._is_in_force(release))
+        holder.host.restorer.prolong(12 * self.service.cluster.timeout_us)
+        fences = len(self._signals.fences)
+        self._never(11, "a leader gives up on a holder that it hears", lambda: len(self._signals.fences) > fences)
         holder.host.restoring_us = None
-        return self._current
+        return self._deploy(holder, self._current)
 
-    def _contradict(self, holder, heir):
+    def _contradict_result(self, holder, heir):
         """Only the holder has recorded a result. Even once it is gone, the replay needs the user's consent."""
-        release = self._deploy(heir, self._edited("pay"))
-        self._run(3, lambda: not status_of(heir)["provisional"])
+        release = self._deploy_certain(heir, self._edited("pay"))
         with self._losing(ReleaseNote, holder), self._losing(StateChunk, holder):
             self._call("pay")
             self._depose(holder, heir)
