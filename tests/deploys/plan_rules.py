@@ -85,7 +85,7 @@ class PlanRules:
         self._forbid(self._switching.is_fenced() != bool(plan.fence_index), "has another fence than it announces")
         self._forbid(commands_wait and not plan.is_switching, "does not say that commands wait")
         self._forbid(plan.is_switching and not (commands_wait or self._majority), "holds up a deploy without a cause")
-        if commands_wait:
+        if commands_wait or plan == NO_PLAN:
             self._marked_ms = -inf
         if plan != NO_PLAN:
             leaving = {id for id, each in self._reports.items() if each.is_leaving}
@@ -153,7 +153,8 @@ class PlanRules:
 
     def _check_seal(self, seal):
         node = self._node
-        self._forbid(seal == self._seal or seal.mark_index < max(self._fences, default=0), "logs a needless seal")
+        is_abandoned = not seal.is_fence and self._marked_ms == -inf
+        self._forbid(is_abandoned or seal == self._seal, "logs a needless seal")
         self._seal = seal
         if not seal.is_fence:
             return

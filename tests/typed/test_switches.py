@@ -8,6 +8,7 @@ from quorate.raft.errors import ChangeInProgress, InvalidChange, NotLeader, Read
 from quorate.raft.machines.session_commands import CLOCK, in_session, register
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
+from quorate.raft.messages import AppendAccepted
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.machine import addressed
 from quorate.typed.releases import rollout
@@ -335,6 +336,26 @@ def test_status_stops_counting_when_the_rollout_ends(shop):
     shop.cluster.run_until(lambda: not shop.status("n2")["others"])
 
     assert shop.status("n2")["mixed_s"] == 0
+
+
+def test_mark_that_a_rollout_leaves_unsealed_does_not_delay_those_of_the_next(shop):
+    cluster = shop.cluster
+    shop.deploy(REFACTORED, "n3")
+    cluster.run(1500)
+    reports = cluster.hold(ReleaseNote, sender="n3")
+    shop.call("tip", 100)
+    cluster.run(200)
+    acknowledgements = cluster.hold(AppendAccepted)
+    cluster.release(reports)
+    shop.start(SHOP, "n3")
+    cluster.run_until(lambda: not shop.status("n1")["others"])
+    cluster.release(acknowledgements)
+    cluster.run(3000)
+
+    shop.deploy(DEARER, "n3")
+    shop.call("tip", 100)
+
+    cluster.run_until(lambda: shop.status("n3")["transfers"] == 1, timeout_ms=3000)
 
 
 def test_last_holder_keeps_its_seat(pair):

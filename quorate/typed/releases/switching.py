@@ -176,9 +176,10 @@ class Switching:
         if not self._release.is_authoritative:
             self._transfer(self.successor(), now)
             return self._plan("a member with the code in force to lead")
-        self._verify(now)
         if all(each.code == self._release.code and each.is_certain for each in self.reports.values()):
+            self._mark_index = 0  # or the time until the next rollout would count as the cost of its digest
             return NO_PLAN
+        self._verify(now)
         return self._plan("another attempt" if self._majority() else "most replicas to have the same other code")
 
     # Who has what
