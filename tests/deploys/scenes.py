@@ -266,7 +266,7 @@ class Windows(Scenes):
 
     def _contradict_digest(self, holder, heir):
         """A seal in the log refuses a replay, even after a restart."""
-        release = self._deploy(heir, self._edited("tip"))
+        release = self._deploy_certain(heir, self._edited("tip"))
         with self._losing(StateChunk, holder):
             self._call("tip")
             self._within(SOON, "noticing a wrong state", lambda: heir.host.replay.is_replacing)
