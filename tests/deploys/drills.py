@@ -144,6 +144,7 @@ class Canaries(Drill):
 
     def _check_switch(self, release):
         signals = self._signals
+        signals.expect_status(others=())  # a replica applies nothing while it waits for a source that has stopped
         for words in ("timed out", "takes no commands", "other code has replayed"):
             if lines := signals.said(words):
                 raise InvariantError("T5", f"in a rollout without faults, a member logs: {lines[0]}")
