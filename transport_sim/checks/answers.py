@@ -105,6 +105,7 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
             hint = node.role.leader, members.addresses.get(node.role.leader or "")
             holds = (error.leader, error.address) == hint and node.leading is None
             holds = holds and isinstance(error, errors.MemberRemoved) == node.identity.removal.is_removed
+            holds = holds and (node.identity.removal.was_notified or not isinstance(error, errors.MemberRemoved))
         case errors.InvalidCommand():
             holds = type(request) is not bytes
         case errors.EntryTooLarge():

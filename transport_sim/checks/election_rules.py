@@ -178,6 +178,10 @@ class ElectionRules:
             abstains = type(node.role) is Follower and node.eligibility.may_have_lost_disk
             self._require(abstains, "M12", "stays in the election, although a peer rejects its disk")
             self._require(node.eligibility.bootstrapper.deadline is not None, "M12", "will never ask that peer again")
+        elif type(message) is wire.NotMember and message.cluster == node.identity.cluster != 0:
+            is_current = (message.commit_term, message.commit_index) >= self._step.log_end
+            is_idle = (node.role.name, node.role.leader, node.role.deadline) == ("follower", None, None)
+            self._require(is_idle or not is_current, "M13", "stays active, although it has learned of its removal")
 
     # Campaigning
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.raft import messages as wire
 from quorate.raft.entries import NOOP
+from quorate.raft.snapshot import Snapshot
 
 from .step import Step
 
@@ -17,6 +18,16 @@ class FollowerRules:
         self._node = step.node
         self._verified: dict[tuple[str, int], int] = {}  # by leader and term: the last index known to match
         self._hints: set[tuple[int, int, int]] = set()  # of the rejections that were due: term, previous index, hint
+        self._paused_until_ms = 0  # after a failed download
+        self._discarded: object = None  # that download
+
+    def download_failed(self, snapshot: Snapshot) -> None:
+        """Record that the storage has discarded a snapshot, before the node learns of it."""
+        node = self._node
+        download = node.snapshots.download
+        if snapshot in (node.snapshots.installing, download and download.snapshot):
+            self._paused_until_ms = node.now + node.config.election_timeout_ms
+            self._discarded = download
 
     def prepare(self, message: wire.Message) -> None:
         """Record how much of a leader's message the node has already."""
@@ -68,6 +79,7 @@ class FollowerRules:
 
     def on_snapshot_chunk(self, message: wire.SnapshotChunk) -> None:
         snapshots, before = self._node.snapshots, self._download
+        self._require(before is None or before is not self._discarded, "N2", "continues a download that has failed")
         is_taken = snapshots.download is not before or snapshots.installing is not self._installing
         if self._installing is not None:
             self._require(not is_taken and self._step.kept_log(), "N3", "takes a chunk while it installs a snapshot")
@@ -75,6 +87,7 @@ class FollowerRules:
             self._require(not is_taken, "N3", "downloads a snapshot whose last entry it has already")
             self._verify(message, message.snapshot.index, message.snapshot.index, wire.AppendAccepted)
         elif is_taken:
+            self._require(self._node.now >= self._paused_until_ms, "N2", "repeats a failed download without a pause")
             offset = 0
             if before is not None and (before.snapshot, before.fingerprint) == (message.snapshot, message.fingerprint):
                 offset = before.size_bytes

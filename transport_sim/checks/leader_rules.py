@@ -139,8 +139,7 @@ class LeaderRules:
             self.succession.configuration_changed(self._configuration)
             self._follow_configuration()
         elif message is None and self._has_timer_fired():
-            has_tried = node.back_off.due_ms != self._back_off[0]
-            self.succession.timer_fired(step.commit_index >= self._first_index, has_tried)
+            self.succession.timer_fired(step.commit_index >= self._first_index, self._back_off[0])
         self.succession.step_ended()
         if node.transfer is not None and message is not None and log.last_index > step.log_end[1]:
             self._require(log.entry(log.last_index).kind != COMMAND, "L3", "accepts a proposal during a transfer")
@@ -153,6 +152,11 @@ class LeaderRules:
         """Whether this batch has certainly sent the regular heartbeats. A leader that wakes resets its timer."""
         is_due = self._node.now >= (self._step.deadline or FOREVER)
         return is_due and self._node.leading is not None and not self._config.quiescent_timeouts
+
+    def could_hand_over(self) -> bool:
+        """Whether a leader that has stepped down by itself was in contact with a quorum and a successor."""
+        is_heard = self._node.now - self.heard_ms <= self._config.election_timeout_ms
+        return is_heard and bool(self.succession.fit()) and not self._step.has_replaced_state()
 
     def deposed(self) -> None:
         """Check that a leader that a message has deposed still knows how recent its state is."""
@@ -259,6 +263,8 @@ class LeaderRules:
     def _check_append(self, receiver: str, peer: Peer, message: wire.Append) -> None:
         node, config, entries = self._node, self._config, message.entries
         self._require(message.prev_index >= peer.match_index, "R5", "resends what {} has acknowledged", receiver)
+        if self._leader.grace_ms > config.election_timeout_ms:
+            self._require(self._leader.deadline == node.now, "L4", "wakes {} with an append, but stays quiet", receiver)
         if peer.hint_index is not None:
             is_skipped = message.prev_index <= max(peer.hint_index, peer.match_index)
             self._require(

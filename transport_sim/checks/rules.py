@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from quorate.raft import messages as wire
-from quorate.raft.driver.actor import Tick
+from quorate.raft.driver.actor import DownloadChecked, Tick
 from quorate.raft.driver.requests import ProposeAll, TransferLeadership
 from quorate.raft.members.leader_loss import MemberDown
 from quorate.raft.node import Node
@@ -47,6 +47,7 @@ class Rules:
         self._leader: LeaderRules | None = None
         self._durable_term = node.term
         self._has_input = False  # whether this batch has handled more than its timer
+        self._owes_handover = False  # whether the node has resigned, and has yet to ask a successor to campaign
         self._proposals = 0  # commands that await a reply
         self._read_request = 0  # the number of the last one sent
         self._read_request_ms = 0  # when it was last sent
@@ -77,6 +78,8 @@ class Rules:
         must_wake = kind in _WAKING and self._elections.is_quiescent()
         if kind in _FROM_LEADER:
             self._follower.prepare(message)
+        elif kind is DownloadChecked and not message.fits:
+            self._follower.download_failed(message.snapshot)
         elif kind is ProposeAll:
             message = self._counted(message)
         elif kind is TransferLeadership and self._leader is not None:
@@ -157,6 +160,8 @@ class Rules:
         if node.role is not step.role:
             if self._leader is not None and node.term > step.term and step.message is not None:
                 self._leader.deposed()
+            elif self._leader is not None and step.message is None:
+                self._owes_handover = self._leader.could_hand_over()
             step.owed.clear()  # a new role or term discards the responses that wait for the disk
             self._elections.role_changed(has_term=type(step.message) not in _WITHOUT_TERM)
             self._leader = None if node.leading is None else LeaderRules(step, node.leading)
@@ -168,6 +173,8 @@ class Rules:
         step, kind = self._step, type(message)
         if self._node.role is not step.role:
             self._end_step()
+        if kind is wire.TimeoutNow:
+            self._owes_handover = False
         if step.owed:
             step.owed.pop((receiver, kind), None)
         if kind in _FROM_LEADER or kind is wire.TimeoutNow or kind is wire.ReadReply:
@@ -192,6 +199,8 @@ class Rules:
         self._has_input = False
         if self._leader is not None:
             self._leader.batch_ended()
+        elif self._owes_handover:
+            step.require(False, "L3", "resigns without asking a successor to take over")
         elif self._proposals:
             step.require(False, "C2", "has lost its leadership, and keeps {} proposers waiting", self._proposals)
         is_writing = node.log.writes.done < node.log.writes.issued

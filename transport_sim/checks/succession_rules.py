@@ -32,7 +32,7 @@ class SuccessionRules:
         self._ticket = 0  # of the last membership change
         self._goal = 0  # where the log ended when that was requested
 
-    def _fit(self) -> dict[str, Peer]:
+    def fit(self) -> dict[str, Peer]:
         """Return the followers that could certainly lead."""
         configuration = self._node.configuration
         return {
@@ -72,7 +72,7 @@ class SuccessionRules:
         """Check the answer to a request that leaves the target to the leader."""
         if self._transfer is not None:
             return  # another one is in progress
-        transfer, fit = self._node.transfer, self._fit()
+        transfer, fit = self._node.transfer, self.fit()
         if transfer is None:
             self._require(not fit, "L3", "finds no successor among {}", list(fit))
             return
@@ -88,20 +88,23 @@ class SuccessionRules:
         has_state = target not in node.configuration.witnesses and progress.restoring is None
         self._require(is_heard and has_state and not progress.no_room, "L3", "picks {}, which cannot lead", target)
 
-    def timer_fired(self, has_committed: bool, has_tried: bool) -> None:
-        """Check a leader that has sent its regular heartbeats. `has_tried` is whether it has begun to back off."""
+    def timer_fired(self, has_committed: bool, due_ms: int) -> None:
+        """Check a leader that has sent its regular heartbeats. Before that, its backoff ended at `due_ms`."""
         node, step = self._node, self._step
+        has_tried = node.back_off.due_ms != due_ms
         is_full = node.disk_space.is_full
         priorities = node.configuration.priorities
         if step.is_disk_stalled():
-            ahead = [id for id, peer in self._fit().items() if peer.match_index > node.log.durable_index]
+            ahead = [id for id, peer in self.fit().items() if peer.match_index > node.log.durable_index]
             self._require(self._targets or not ahead, "D4", "leads with a stalled disk, although {} are ahead", ahead)
         if not (is_full or priorities or has_tried):
             return
         preferred = [id for id in self._peers if is_full or priorities.get(id, 0) > priorities.get(node.id, 0)]
+        if node.now < due_ms:  # only a full disk cannot wait, and it tries each target once
+            preferred = [id for id in preferred if is_full and id not in self._targets]
         if not has_tried:
-            if has_committed and self._transfer is None and node.transfer is None and node.now >= node.back_off.due_ms:
-                fit = self._fit()
+            if has_committed and self._transfer is None and node.transfer is None:
+                fit = self.fit()
                 ready = [id for id in preferred if id in fit and fit[id].match_index >= node.log.commit_index]
                 is_deploying = self._unfit or self._leader.transfers.unfit
                 self._require(is_deploying or not ready, "E12", "does not hand over to {}", ready)
@@ -118,7 +121,7 @@ class SuccessionRules:
     def configuration_changed(self, before: Configuration) -> None:
         node, after = self._node, self._node.configuration
         if before.outgoing and not after.outgoing and node.id not in after.voters:
-            self._require(self._targets or not self._fit(), "M5", "leaves without trying to transfer leadership")
+            self._require(self._targets or not self.fit(), "M5", "leaves without trying to transfer leadership")
         if after.voters == before.voters:
             return
         for id in after.voters:

@@ -1,11 +1,11 @@
-"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L3, M4, M10, M17, R5)."""
+"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L2, L3, M4, M5, M10, M17, R5)."""
 
 from dataclasses import replace
 
 from quorate.raft.changes import LEARNER, REMOVED, VOTER
-from quorate.raft.driver.requests import LINEARIZABLE, Read
-from quorate.raft.errors import MemberTooOld, NotCaughtUp, SilentVoters, TransferFailed, TransferRefused
-from quorate.raft.events.observer import TransferBegun
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, Read
+from quorate.raft.errors import MemberTooOld, NotCaughtUp, ReadFailed, SilentVoters, TransferFailed, TransferRefused
+from quorate.raft.events.observer import Removed, TransferBegun
 from quorate.raft.messages import Append, Message, PreVoteRequest, TimeoutNow
 
 from .drill import HEARTBEAT_MS, PROMPT_MS, START_MS, TIMEOUT_MS, Call, Drill
@@ -89,6 +89,37 @@ def endless_restore(drill: Drill) -> None:
     drill.refused([_transfer(drill, target)], TransferRefused, "N7", "a transfer to a member without a state")
     drill.succeeded([drill.change(target, LEARNER)], "M1", "a demotion")
     drill.refused([drill.change(target, VOTER)], NotCaughtUp, "M4", "a voter without a state", START_MS)
+
+
+def departing_leader(drill: Drill) -> None:
+    """A leader completes its own removal if nobody takes over, and then refuses reads."""
+    drill.start()
+    leader = drill.leader
+    drill.cluster.network.filter = lambda sender, receiver, message: type(message) is not TimeoutNow
+    drill.succeeded([drill.change(leader, REMOVED)], "M5", "a leader's removal without a transfer", NOTICED_MS)
+    drill.expect(lambda: bool(leader.events_of(Removed)), "M13", "learning of a removal", START_MS)
+    drill.refused([drill.ask(leader, Read, None, LINEARIZABLE)], ReadFailed, "M13", "a read at a removed member")
+
+
+def lagging_leader(drill: Drill) -> None:
+    """A lease read waits for the leader's own disk. If the lease ends meanwhile, the read needs a quorum after all."""
+    drill.start()
+    leader = drill.leader
+
+    def delayed_read(delay_ms: int) -> Call:
+        drill.succeeded([drill.ask(leader, Read, None, LINEARIZABLE)], "L1", "a read")  # which renews the lease
+        leader.host.disk.freeze(1000 * (PROMPT_MS + delay_ms))
+        drill.propose()
+        drill.run(PROMPT_MS)
+        return drill.ask(leader, Read, None, LEASE)
+
+    drill.succeeded([delayed_read(PROMPT_MS)], "O3", "a lease read behind a write", 2 * PROMPT_MS)
+    read = delayed_read(drill.config.lease_promise_ms)
+    drill.isolate(leader)
+    drill.run(drill.config.lease_promise_ms + PROMPT_MS)
+    drill.require(not read.is_answered, "L2", "a read is served after its lease has ended")
+    drill.cluster.network.heal()
+    drill.succeeded([read], "L1", "a read that has outlasted its lease", HEARTBEAT_MS + PROMPT_MS)
 
 
 def slow_favourite(drill: Drill) -> None:

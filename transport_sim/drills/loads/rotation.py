@@ -62,6 +62,8 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "overtaken reads": (downloads.overtaken_reads, _NO_TAIL),
     "long snapshots and bursts": (compaction.missed_slots, {"nodes": 2, "snapshot_entries": 2}),
     "failing snapshots": (compaction.failing_snapshots, {"snapshot_bytes": 4000} | _AMORTIZED),
+    "a departing leader": (fitness.departing_leader, {"nodes": 2}),
+    "a lagging leader": (fitness.lagging_leader, {"nodes": 3, "lease_promise_ms": TIMEOUT_MS // 3}),
 }
 """The function of each drill, and the arguments of its `Drill`."""
 
