@@ -153,9 +153,10 @@ class App(Worker):
 
     def check_is_down(self, kind):
         member = self.member
+        is_forked = kind is MemberNotStarted and self.forked_from is not None
         with self.within("H1", 0, "a refusal"):
             for use in (member.get, member.delete, member.local_store.get, lambda _: member.wait_until_ready(1)):
-                with self.raising("H1", kind):
+                with self.raising("H1", kind, "in this forked process" if is_forked else ""):
                     use("key")
             self.require("H1", not (member.ready or member.is_leader), "is ready or leads, although it is down")
             self.require("H1", member._state.recent_store(5) is None, "has a recent store, although it is down")

@@ -119,9 +119,12 @@ class Apps(Workload):
 
     @contextmanager
     def drilling(self):
-        """Have the pipes be fast, and the programs make no calls of their own."""
+        """Have the pipes and the work on the state be fast, and the programs make no calls of their own."""
         self.is_drilling = True
-        with patch.multiple(self.service, buffer_bytes=1 << 17, pipe_us=100):
+        with (
+            patch.multiple(self.service, buffer_bytes=1 << 17, pipe_us=100),
+            patch.object(self.service.cluster.setting, "long_work", 0),
+        ):
             yield
         self.is_drilling = False
 

@@ -1,6 +1,6 @@
 """Drills for starts, forks and closes, and for calls, jobs and callbacks (H1 to H7, H12, H14). See `apps.py`."""
 
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from itertools import pairwise
 from unittest.mock import patch
@@ -236,7 +236,9 @@ def stall_a_restart(apps, site):
         app.require("H11", app not in site.roster and site.holder is None, "keeps the directory after a failed start")
     app = site.start()
     with paused(site, 1):
-        with app.within("H4", 0, "a local read"), app.raising("H4", ReadFailed, "has not caught up"):
+        must_replay = site.host.snapshot_index < site.host.node.log.last_index
+        refusal = app.raising("H4", ReadFailed, "has not caught up") if must_replay else nullcontext()
+        with app.within("H4", 0, "a local read"), refusal:
             app.call(app.member.local_store.get, NEWS)
         with app.within("H1", 0.7, "a timeout of 0.5 s", at_least=0.5), app.raising("H1", MemberNotReady):
             app.call(app.member.wait_until_ready, 0.5)
