@@ -293,6 +293,7 @@ def outdate_the_token(crons, program):
         token = _raise_token(crons)
         if number % 2:
             crons.expect("the loss of a tick", call.tick.lost.is_set)
+        require(call.tick.token == token - 1, f"the token of {call.tick} has changed")
         call.end(ValueError() if number == 2 else None)
         call = crons.expect_call(program, slack_s=0.1, attempt=attempt)
     crons.finish_tick(call)
