@@ -56,6 +56,8 @@ def follow_the_leader(stage):
                 app.call(app.member.get, KEY)
                 app.call(app.member.read, None)
     app, other, leader = owners
+    with _asking_only(app, app):
+        app.call(app.member.status)
     with _asking_only(app, leader):
         app.call(partial(app.member.incr, KEY, timeout=1))  # such a call begins with the last member that took one
     with _asking_only(app, other):
