@@ -219,7 +219,8 @@ class ByteDisk(SimDisk):
         write.
         """
         self._switch_off()
-        newest = self._recover().segments[-1].number
+        before = self._recover()
+        newest = before.segments[-1].number
         names = [name for name in self.files.names() if (number_of(name) or 0) <= newest and self.files.size(name)]
         place = share * len(names)
         name = names[int(place)]
@@ -230,20 +231,24 @@ class ByteDisk(SimDisk):
         except StorageError:
             self.is_damaged = True
             return
-        self._fall_back(found)
+        self._fall_back(found, before.is_cut_short)
         different = difference(found, self.files, self)
         if different is not None:
             raise InvariantError(
                 "D5", f"{self._owner} does not detect a corrupt byte in {name} and recovers {different}"
             )
 
-    def _fall_back(self, found: Recovered) -> None:
-        """Drop corrupt snapshots from the model, and restore the log entries that the fallback state needs."""
+    def _fall_back(self, found: Recovered, was_installing: bool) -> None:
+        """Drop corrupt snapshots from the model, and restore the log entries that the fallback state needs.
+
+        Args:
+            was_installing: whether the newest snapshot had yet to replace the log, which is then valid again.
+        """
         intact = [kept for kept in self.snapshots if snapshot_name(kept[0].index, kept[0].term) in found.snapshots]
         restored = found.restored
         if intact[-1:] != self.snapshots[-1:] and restored.base[0] <= self.base[0]:
             behind = [entry for entry in restored.entries if entry.index > self.base[0]]
-            if behind == self.entries:
+            if was_installing or behind == self.entries:
                 self._fell_back_from = max(self._fell_back_from, self.base)
                 self.base = restored.base
                 self.entries = list(restored.entries)
