@@ -635,6 +635,8 @@ class KeyValue:
             MalformedCommand: the bytes are not a snapshot; the contents are unchanged.
         """
         begin, chunks = _begin_of(chunks)
+        if b"\x80" <= begin < b"\x90":  # a msgpack map, in a snapshot from before the members agreed on a machine
+            raise MalformedCommand("the snapshot is a typed machine's; start this member with the cluster's machine")
         leases, history = Leases(), History(FIRST_REVISION + 1)
         values: dict[bytes, bytes] = {}
         order = Order(values)

@@ -31,6 +31,14 @@ def apply(sessions, log, first=1):
     return [sessions.apply(Entry(index, 1, COMMAND, data, index)) for index, data in enumerate(log, first)]
 
 
+def test_store_blames_the_machine_for_a_typed_snapshot_without_a_name():
+    snapshot = list(replica().snapshot())
+
+    with pytest.raises(kv_commands.MalformedCommand, match="start this member with the cluster's machine"):
+        replica(KeyValue).restore(snapshot)
+    replica().restore(snapshot)
+
+
 def test_retry_across_the_addition_gets_the_first_reply():
     delete = in_session(1, 2, 1, kv_commands.delete(b"key"))
     sessions = replica()

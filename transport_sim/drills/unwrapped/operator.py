@@ -52,7 +52,8 @@ class Operator:
             host.restart()
         self.story.append(f"{cluster.replicas} start at level {level}")
         if odd:
-            first.may_stop = MachineDiffers, StateDiffers  # a comparison may end before the members agree (M16)
+            # A comparison may end, or a snapshot arrive, before the members agree (M16).
+            first.may_stop = MachineDiffers, StateDiffers, kv_commands.MalformedCommand
             cluster.run(0.1)
             early = self.rng.pick((first, first, cluster.replicas[1]))
             early.clock.jump(2 * TIMEOUT_US)
@@ -81,6 +82,8 @@ class Operator:
         name = getattr(host.release, "name", "")
         if isinstance(error, MachineDiffers) and (error.own_name != name or name not in str(error)):
             raise InvariantError("M15", f"{host} does not name its machine: {error}")
+        if isinstance(error, kv_commands.MalformedCommand) and "machine" not in str(error):
+            raise InvariantError("M15", f"{host} does not blame its machine: {error}")
         host.may_stop = None
         self.deploy(right, [host])
 
