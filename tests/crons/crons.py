@@ -25,6 +25,7 @@ from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Workload
 from tests.crons.drills import DRILLS, GRACE_S, INTERVAL_S, KEY, PROMPT_S, require
 from tests.crons.ports import HostJobs, TappedCalls, served
+from tests.support.drills import in_drill
 from tests.workers.schedules import START_MS
 from tests.workers.scripts import result, until_ready
 from tests.workers.user_log import UserLog
@@ -86,6 +87,7 @@ class Crons(Workload):
 
     def __init__(self, service):
         super().__init__(service)
+        service.enter_context(in_drill("crons"))  # the whole run is scripted
         self.run = service.run
         self.log = UserLog(service)
         self.sent = Counter()
@@ -112,8 +114,9 @@ class Crons(Workload):
             service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
             if service.step_rng.strikes(drill.__name__):
                 service.log(f"drill: {drill.__name__}")
-                drill(self, self.launch("job"))
-                self._clean_up()
+                with in_drill(drill.__name__):
+                    drill(self, self.launch("job"))
+                    self._clean_up()
 
     def _clean_up(self):
         self._fates.clear()

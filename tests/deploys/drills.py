@@ -14,6 +14,7 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.typed.releases import evidence, rollout
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED
 from tests.deploys.rollouts import MIXES, Releases
+from tests.support.drills import in_drill
 
 WARNING_S = 2  # in place of a quarter of an hour with mixed releases
 HEALS = 3  # contract M16
@@ -36,6 +37,7 @@ class Drill(Releases):
 
     def __init__(self, service):
         super().__init__(service)
+        service.enter_context(in_drill(type(self).__name__.lower()))  # the whole run is scripted
         service.cluster.setting.long_work = 0
         self._is_done = False
 

@@ -17,9 +17,9 @@ from quorate.raft.machines import kv_commands
 from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.failures import as_violation, without_user
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.typed.requests import Declared
+from tests.support.drills import in_drill
 from tests.workers import copy_drills, drills, lifecycle_drills, owner_drills, tick_drills
 from tests.workers.app import App
 from tests.workers.audit import why_untrue
@@ -114,7 +114,7 @@ class Apps(Workload):
             if "rolling-restart" in service.plan.kinds and service.cluster.rng.fork(f"drill {name}").strikes(name):
                 service.seen[f"drills: {name}"] += 1
                 perform = drill if drill in SCENES else partial(stage.perform, drill, Apps)
-                with _named(drill):
+                with in_drill(drill.__name__):
                     perform(RandomSource(service.rng.seed))
 
     @contextmanager
@@ -129,7 +129,7 @@ class Apps(Workload):
         self.is_drilling = False
 
     def drill(self, drill):
-        with _named(drill):
+        with in_drill(drill.__name__):
             self._drill(drill)
 
     def _drill(self, drill):
@@ -256,19 +256,8 @@ class Apps(Workload):
 
     def epilogue(self):
         if "membership" in self.service.plan.kinds:
-            with _named(drills.leave):
+            with in_drill("leave"):
                 drills.leave(self, self.service.step_rng.pick(self.service.deployed_sites))
-
-
-@contextmanager
-def _named(drill):
-    """Have any failure of a block say in which drill it has happened."""
-    try:
-        yield
-    except Exception as error:
-        broken = without_user(as_violation(error))
-        message = f"in the drill {drill.__name__}, {broken.message}"
-        raise InvariantError(broken.invariant, message, broken.place) from error
 
 
 def _unwrapping(decode):

@@ -22,6 +22,7 @@ from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_zmq.sockets.address import Address
+from tests.support.drills import in_drill
 from tests.workers.guest_drills import drill_guests
 
 PATIENT_S = 10.0
@@ -193,7 +194,8 @@ class Guests(Workload):
 
         self._vanish()
         service.buffer_bytes = 1 << 17
-        drill_guests(site, new_guest)
+        with in_drill("guests"):
+            drill_guests(site, new_guest)
 
     def _vanish(self):
         for guest in self._started:
