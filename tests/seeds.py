@@ -7,7 +7,7 @@ CLUSTER_SECONDS = 6
 CLUSTER_PERIOD = 5  # every fifth mixed run is a cluster run
 
 PROGRAMS = "calls increments jobs leases schedules queues guests"
-APPS_PERIOD = 8  # `apps` rotates five drills by itself, so it needs five of any 40 seeds
+APPS_PERIOD = 8  # `apps` rotates five groups of drills, so it needs five of any 40 seeds
 COMPANION_SHARE = 0.1  # of the runs that may have a companion
 
 # The workloads that lead a run, and the companions that its seed may add. Any 40 consecutive seeds have every row.

@@ -32,6 +32,7 @@ SYSTEM_FIXTURES = {"micropython", "any_micropython", "browser"}
 CONTAINERS = {"containers", "kubernetes", "machines_aws"}
 # Long tests whose paths begin like this get the marker `background`: they start no process and wait for nothing.
 BACKGROUND = (
+    "crons/",
     "deploys/",
     "lives/",
     "raft/",

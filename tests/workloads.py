@@ -12,9 +12,10 @@ from quorate.transport_sim.replay.users_runs import shrink
 from quorate.transport_sim.world.rng import RandomSource
 from tests.crons.crons import Crons
 from tests.deploys.deploys import Deploys
-from tests.deploys.drills import Canaries, Drill, Heals, Outages, Stalls
+from tests.deploys.drills.drill import Drill
+from tests.deploys.drills.procedures import Canaries, Heals, Outages, Stalls
+from tests.deploys.drills.timed import Handovers, Successions, Windows
 from tests.deploys.rollouts import Releases
-from tests.deploys.scenes import Handovers, Successions, Windows
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
 from tests.workers.apps import Apps

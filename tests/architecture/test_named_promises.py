@@ -9,7 +9,7 @@ from tests.logic import ROOT, files
 
 PROMISES = set(re.findall(r"^- \*\*([A-Z][0-9]+)\*\*", (ROOT / "docs/contract.md").read_text("utf-8"), re.MULTILINE))
 OF_USERS = {"machine", "client"}  # `without_user` replaces them in our own runs
-SIMULATOR = ("transport_sim/**/*.py", "tests/deploys/*.py", "tests/lives/*.py", "tests/workers/*.py")
+SIMULATOR = ("transport_sim/**/*.py", *(f"tests/{each}/**/*.py" for each in ("crons", "deploys", "lives", "workers")))
 
 
 def narrows_a_type(test):

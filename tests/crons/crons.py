@@ -25,7 +25,7 @@ from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.service.workload import Workload
 from tests.crons.drills import DRILLS, GRACE_S, INTERVAL_S, KEY, PROMPT_S, require
 from tests.crons.ports import HostJobs, TappedCalls, served
-from tests.support.drills import in_drill
+from tests.support.drills import happens_within, in_drill
 from tests.workers.schedules import START_MS
 from tests.workers.scripts import result, until_ready
 from tests.workers.user_log import UserLog
@@ -125,7 +125,7 @@ class Crons(Workload):
         for program in programs:
             self.stop(program)
         self.stay_quiet(1.1, readings=0)
-        require(not self.log.lines, f"a member logs without a cause: {self.log.lines}")
+        self.log.require_empty("H13")
         require(not result(self.owner, self.owner.calls.leases()), "a lease is left behind")
         for program in programs:
             require(not program.jobs.tasks, f"{program} leaves a task behind")
@@ -148,7 +148,8 @@ class Crons(Workload):
 
     def declare(self, program, name, seconds=INTERVAL_S, missed="one"):
         async def function(tick):
-            self._calls.append(call := Call(program, tick))
+            call = Call(program, tick)
+            self._calls.append(call)
             await call.run()
 
         options = {"name": name, "missed": missed, "grace": GRACE_S, "warn_after": None}
@@ -216,8 +217,7 @@ class Crons(Workload):
             self.run(after_s - PROMPT_S)
             require(not has_happened(), f"{what} comes before {after_s} s have passed")
             slack_s += PROMPT_S
-        events = self.service.scheduler
-        is_on_time = has_happened() or events.run_until(events.now_us + int(1e6 * (slack_s + PROMPT_S)), has_happened)
+        is_on_time = happens_within(self.service, slack_s + PROMPT_S, has_happened)
         require(is_on_time, f"{what} is overdue, and was expected after {after_s} s")
 
     def expect_call(self, program, after_s=0, slack_s=0, *, attempt=1):
@@ -240,7 +240,8 @@ class Crons(Workload):
         require(all(sent[kind] <= limit for kind, limit in limits.items()), f"{sent} exceeds {limits}")
 
     def stay_quiet(self, seconds, **limits):
-        with self.sending(**dict.fromkeys(self.sent.keys() - {"readings"}, 0) | limits):
+        no_requests = dict.fromkeys(self.sent.keys() - {"readings"}, 0)
+        with self.sending(**no_requests | limits):
             self.run(seconds)
         require(not self._calls, "a function is called without a cause")
 

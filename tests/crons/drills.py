@@ -13,6 +13,7 @@ from quorate.raft.errors import InvalidConfig
 from quorate.runtime.schedules import PREFIX, Progress
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.crons.ports import delayed, overflowing, refused, unanswered
+from tests.workers.drills.steps import WAITING
 
 KEY = PREFIX + b"job"
 INTERVAL_S = 1000
@@ -20,7 +21,6 @@ NEVER_S = 10_000_000  # an interval that no run reaches
 GRACE_S = 3
 LEASE_S = 10
 PROMPT_S = 0.08  # for a few writes
-WAITING = "schedules wait"
 
 DRILLS = []
 drill = DRILLS.append
@@ -83,7 +83,8 @@ def declare_late(crons, program):
 @drill
 def share_schedules(crons, oldest):
     crons.declare(oldest, "old", NEVER_S)
-    closing, dying = crons.launch("job"), crons.launch("job")
+    closing = crons.launch("job")
+    dying = crons.launch("job")
     crons.launch("new", seconds=NEVER_S)
     require(len(crons.offers) == 3, f"three schedules have {crons.offers}")
     with crons.sending(offer=0, progress=2):

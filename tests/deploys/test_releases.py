@@ -10,9 +10,9 @@ from quorate.typed.releases.healing import Healing
 from quorate.typed.releases.in_force import ReleaseInForce
 from quorate.typed.releases.switching import Switching
 from quorate.typed.safety.replay_check import ReplayCheck
-from tests.deploys.drills import Canaries, Heals, Outages, Stalls
+from tests.deploys.drills.procedures import Canaries, Heals, Outages, Stalls
+from tests.deploys.drills.timed import Handovers, Successions, Windows
 from tests.deploys.rollouts import STOPS, Releases
-from tests.deploys.scenes import Handovers, Successions, Windows
 from tests.deploys.shop import EDITS
 from tests.deploys.troubles import MOMENTS
 from tests.support.seeds import first_find

@@ -1,4 +1,4 @@
-"""Deploys on a real member's files and clock. `tests/deploys/test_stories.py` tries each kind of edit."""
+"""Deploys on a real member's files and clock. `tests/deploys/test_scripted.py` tries each kind of edit."""
 
 import time
 from datetime import UTC, datetime, timedelta

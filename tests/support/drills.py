@@ -20,3 +20,9 @@ def in_drill(name):
         named = InvariantError(broken.invariant, f"{PREFIX}{name}, {broken.message}", broken.place)
         named.node = broken.node
         raise named from error
+
+
+def happens_within(service, seconds, condition):
+    """Run up to the event after which a condition holds, but for at most this long. Return whether it holds."""
+    scheduler = service.scheduler
+    return condition() or scheduler.run_until(scheduler.now_us + int(seconds * 1e6), condition)

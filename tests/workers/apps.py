@@ -17,23 +17,18 @@ from quorate.raft.machines import kv_commands
 from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.rng import RandomSource
 from quorate.typed.requests import Declared
 from tests.support.drills import in_drill
-from tests.workers import copy_drills, drills, lifecycle_drills, owner_drills, tick_drills
 from tests.workers.app import App
 from tests.workers.audit import why_untrue
-from tests.workers.bare import callbacks, routes, stage, starts
+from tests.workers.drills.in_run.lifecycle import leave
+from tests.workers.drills.rotation import IN_RUN, STAGED, group_of
+from tests.workers.drills.steps import WAITING
 from tests.workers.program import INTERVAL_S, NEWS, Program
-from tests.workers.scenes import copying, reports, succession
 from tests.workers.schedules import START_MS, TTL_S
 from tests.workers.threads import simulated_threads
 from tests.workers.user_log import UserLog
 
-DRILLS = [*lifecycle_drills.DRILLS, *owner_drills.DRILLS, *copy_drills.DRILLS, *tick_drills.DRILLS]
-BARE_DRILLS = [*starts.DRILLS, *callbacks.DRILLS, *routes.DRILLS]
-SCENES = [*succession.SCENES, *reports.SCENES, *copying.SCENES]
-DRILL_GROUPS = 5  # which rotate through the seeds
 WRITE_S = 0.04
 MAX_SLOW_WRITES = 8  # in a row, since one may meet a snapshot
 PROMPT_S = 0.3  # for a few writes
@@ -97,29 +92,29 @@ class Apps(Workload):
         service = self.service
         with self.drilling():
             if service.plan.members == 1 and len(service.plan.workloads) == 2:  # no other workload makes calls
-                for kind, drill in DRILLS[service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
-                    service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
-                    if kind in service.plan.kinds and service.step_rng.strikes(drill.__name__):
-                        self.drill(drill)
-                self._run_bare_drills()
+                self._run_drills()
             else:
                 self.recover(30)
                 for app in service.workers:
                     self._use(app)
 
-    def _run_bare_drills(self):
+    def _run_drills(self):
         service = self.service
-        for drill in [*BARE_DRILLS, *SCENES][service.rng.seed % DRILL_GROUPS :: DRILL_GROUPS]:
-            name = drill.__name__
-            if "rolling-restart" in service.plan.kinds and service.cluster.rng.fork(f"drill {name}").strikes(name):
-                service.seen[f"drills: {name}"] += 1
-                perform = drill if drill in SCENES else partial(stage.perform, drill, Apps)
-                with in_drill(drill.__name__):
-                    perform(RandomSource(service.rng.seed))
+        kinds = service.plan.kinds
+        for kind, drill in group_of(service.rng.seed, IN_RUN):
+            service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
+            if kind in kinds and service.step_rng.strikes(drill.__name__):
+                self.drill(drill)
+        for drill in group_of(service.rng.seed, STAGED):
+            rng = service.cluster.rng.fork(f"drill {drill.name}")
+            if "rolling-restart" in kinds and rng.strikes(drill.name):
+                service.seen[f"drills: {drill.name}"] += 1
+                with in_drill(drill.name):
+                    drill.run(self)
 
     @contextmanager
     def drilling(self):
-        """Have the pipes and the work on the state be fast, and the programs make no calls of their own."""
+        """Speed up the pipes and the work on the state, and suspend the programs' own calls."""
         self.is_drilling = True
         with (
             patch.multiple(self.service, buffer_bytes=1 << 17, pipe_us=100),
@@ -151,8 +146,7 @@ class Apps(Workload):
             raise InvariantError("H9", f"a call raises {error!r}") from error
         service.run(0)  # for the checks that have just failed
         self._check_log()
-        if self.log.lines:
-            raise InvariantError("H2", f"a member logs without a cause: {self.log.lines[0]}")
+        self.log.require_empty("H2")
 
     def recover(self, seconds):
         """Require that the service is calm within this time, except that ticks may have to pass a process over."""
@@ -244,7 +238,7 @@ class Apps(Workload):
         # Once after each start, and again if the wording changes, since the owner answers in place of a copy.
         log.take("H5", "ZeroDivisionError", int(self._is_first_drill), 3 * self.starts)
         self._is_first_drill = False
-        log.discard(drills.WAITING)  # any drill that interrupts the member may make a request fail
+        log.discard(WAITING)  # any drill that interrupts the member may make a request fail
 
     def why_not_done(self):
         return self.why_not_calm()
@@ -257,7 +251,7 @@ class Apps(Workload):
     def epilogue(self):
         if "membership" in self.service.plan.kinds:
             with in_drill("leave"):
-                drills.leave(self, self.service.step_rng.pick(self.service.deployed_sites))
+                leave(self, self.service.step_rng.pick(self.service.deployed_sites))
 
 
 def _unwrapping(decode):

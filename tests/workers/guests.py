@@ -23,7 +23,7 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_zmq.sockets.address import Address
 from tests.support.drills import in_drill
-from tests.workers.guest_drills import drill_guests
+from tests.workers.drills.in_run.guests import drill_guests
 
 PATIENT_S = 10.0
 MAX_GUESTS = 3

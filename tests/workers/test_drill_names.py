@@ -1,11 +1,11 @@
-"""The reports of mutants tell drills from random steps by the failure's message."""
+"""The reports of mutants distinguish drills from random steps by the failure's message."""
 
 from unittest.mock import patch
 
 import pytest
 
 from tests.crons.crons import Crons
-from tests.deploys.drills import Canaries
+from tests.deploys.drills.procedures import Canaries
 from tests.workers.apps import Apps
 from tests.workers.workers import Workers
 from tests.workloads import simulation

@@ -1,4 +1,4 @@
-"""Schedules in the simulator: random runs, and stories with the default timeouts."""
+"""Schedules in the simulator: random runs, and scripted ones with the default timeouts."""
 
 from functools import partial
 
@@ -14,7 +14,7 @@ from tests.workloads import check_reached
 pytestmark = pytest.mark.contract("H13")
 
 
-class Story:
+class Fleet:
     """Workers with one schedule. `runs` has each call's worker and tick."""
 
     def __init__(self, service):
@@ -44,108 +44,108 @@ class Story:
 
 
 @pytest.fixture
-def story(request):
+def fleet(request):
     with scripted(getattr(request, "param", 1), machine=First) as service:
-        yield Story(service)
+        yield Fleet(service)
 
 
 @pytest.mark.parametrize(("missed", "later_s"), [("all", 1), ("one", 3), ("none", 4)])
-def test_ticks_during_a_long_run_follow_the_policy(story, missed, later_s):
-    story.start(missed=missed)
-    story.next()
-    story.seconds = 3.5
-    _, long = story.next()
-    _, following = story.next()
+def test_ticks_during_a_long_run_follow_the_policy(fleet, missed, later_s):
+    fleet.start(missed=missed)
+    fleet.next()
+    fleet.seconds = 3.5
+    _, long = fleet.next()
+    _, following = fleet.next()
 
     assert (following.at - long.at).total_seconds() == later_s
 
 
 @pytest.mark.parametrize("end", ["close", "kill"])
-def test_latest_process_with_the_code_in_force_runs_the_ticks(story, end):
-    shell, older, newest = (story.start() for _ in range(3))
-    story.start(release=Second)
-    story.next()
-    assert story.workers_during(3.5) == {newest}  # until between two ticks
+def test_latest_process_with_the_code_in_force_runs_the_ticks(fleet, end):
+    shell, older, newest = (fleet.start() for _ in range(3))
+    fleet.start(release=Second)
+    fleet.next()
+    assert fleet.workers_during(3.5) == {newest}  # until between two ticks
 
     getattr(newest, end)()
 
-    assert story.workers_during(4) == {older}
+    assert fleet.workers_during(4) == {older}
     assert len(result(shell, shell.calls.prefix(OFFERS)).items) == 1
 
 
-def test_master_leaves_work_to_a_worker_for_as_long_as_it_has_one(story):
-    master = story.start(ahead_ms=500)  # so it seems to have started last
+def test_master_leaves_work_to_a_worker_for_as_long_as_it_has_one(fleet):
+    master = fleet.start(ahead_ms=500)  # so it seems to have started last
     master.is_master = True
-    worker = story.start()
-    story.next()
-    assert story.workers_during(3.5) == {worker}  # until between two ticks
+    worker = fleet.start()
+    fleet.next()
+    assert fleet.workers_during(3.5) == {worker}  # until between two ticks
     assert [each.lifecycle.leaves_work_to_others() for each in (master, worker)] == [True, False]
 
     worker.kill()
 
-    assert story.workers_during(4) == {master}
+    assert fleet.workers_during(4) == {master}
 
 
-def test_latest_timetable_holds_until_its_process_is_gone(story):
-    old = story.start()
-    story.next()
-    new = story.start(every=86_400)
-    story.service.run(1)
-    assert story.workers_during(10) == set()
+def test_latest_timetable_holds_until_its_process_is_gone(fleet):
+    old = fleet.start()
+    fleet.next()
+    new = fleet.start(every=86_400)
+    fleet.service.run(1)
+    assert fleet.workers_during(10) == set()
 
     new.kill()
 
-    assert story.next()[0] is old
+    assert fleet.next()[0] is old
 
 
-@pytest.mark.parametrize("story", [3], indirect=True)
-def test_tick_outlasts_the_leader_and_keeps_its_token(story):
-    service = story.service
+@pytest.mark.parametrize("fleet", [3], indirect=True)
+def test_tick_outlasts_the_leader_and_keeps_its_token(fleet):
+    service = fleet.service
     for site in service.sites.values():
         start(site, First)
     until_ready(service)
     leader = service.cluster.leader().id
-    story.seconds = 12
-    story.start(min(service.sites.keys() - {leader}))
-    _, first = story.next()
+    fleet.seconds = 12
+    fleet.start(min(service.sites.keys() - {leader}))
+    _, first = fleet.next()
     token = first.token
 
     service.sites[leader].lose_power()
 
-    _, second = story.next()
+    _, second = fleet.next()
     assert (second.at > first.at, second.token) == (True, token)
 
 
-def test_kill_during_the_grace_period_costs_no_attempt(story):
-    story.seconds = 100
-    start(story.service.sites["n1"], First)
-    worker = story.start(grace=15)
-    _, first = story.next()
+def test_kill_during_the_grace_period_costs_no_attempt(fleet):
+    fleet.seconds = 100
+    start(fleet.service.sites["n1"], First)
+    worker = fleet.start(grace=15)
+    _, first = fleet.next()
     worker.close()
-    story.service.run(1)
+    fleet.service.run(1)
     worker.kill()
-    story.start()
+    fleet.start()
 
-    _, second = story.next()
+    _, second = fleet.next()
     assert (second.at, second.attempt) == (first.at, 1)
     assert second.token > first.token
 
 
-def test_leaders_job_follows_the_token_of_a_tick_that_is_taken_over(story):
+def test_leaders_job_follows_the_token_of_a_tick_that_is_taken_over(fleet):
     leads = []
 
     async def job(lead):
         leads.append(lead)
 
-    story.seconds = 100
-    story.start().jobs.add(job)
-    worker = story.start()
-    _, first = story.next()
+    fleet.seconds = 100
+    fleet.start().jobs.add(job)
+    worker = fleet.start()
+    _, first = fleet.next()
     assert first.token == leads[-1].token
 
     worker.kill()
 
-    _, second = story.next()
+    _, second = fleet.next()
     assert (second.at, second.attempt) == (first.at, 2)
     assert first.token < second.token == leads[-1].token
 

@@ -52,5 +52,9 @@ class UserLog:
             raise InvariantError(promise, f"{words!r} is logged {self.count(words)} times: {self.lines[-3:]}")
         self.discard(words)
 
+    def require_empty(self, promise):
+        if self.lines:
+            raise InvariantError(promise, f"a member logs without a cause: {self.lines[0]}")
+
     def discard(self, words):
         self.lines = [line for line in self.lines if words not in line]

@@ -1,4 +1,4 @@
-"""Drills for starts, forks and closes, and for calls, jobs and callbacks (H1 to H7, H12, H14). See `apps.py`."""
+"""Drills for starts, forks and closes, and for calls, jobs and callbacks (H1 to H7, H12, H14)."""
 
 from contextlib import contextmanager, nullcontext
 from functools import partial
@@ -9,11 +9,12 @@ from quorate.actors.errors import AlreadyRunning
 from quorate.actors.storage.real_disk import DirectoryInUse
 from quorate.member import launcher, lifecycle
 from quorate.member.errors import MemberClosed, MemberNotReady, MemberNotStarted
-from quorate.raft.errors import ReadFailed, UsageError
+from quorate.raft.errors import LastVoter, QuorateError, ReadFailed, UsageError
+from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_zmq.errors import CannotListen
-from tests.workers import drills
-from tests.workers.drills import (
+from tests.workers.drills.steps import (
     attached,
+    in_run_drill,
     job_holder,
     kill_others,
     outsider,
@@ -25,7 +26,7 @@ from tests.workers.program import NEWS
 from tests.workers.releases import First
 
 DRILLS = []
-drill = partial(drills.drill, drills=DRILLS)
+drill = partial(in_run_drill, DRILLS)
 
 
 @contextmanager
@@ -87,7 +88,7 @@ def fork(apps, site):
     apps.recover(1)
     if pick(site, (True, False)):
         child.call(child.open)
-        child.forked_from = None  # it is no mere helper any more
+        child.forked_from = None  # it is no longer just a helper
         apps.recover(3)
     parent.close()
 
@@ -117,7 +118,7 @@ def visit_as_guest(apps, site):
 def make_typos(apps, site):
     app = pick(site, site.workers)
     member = app.member
-    stranger = next(each for each in site.workers if each is not app).member
+    other = next(each for each in site.workers if each is not app).member
 
     async def on_loop(_):
         pass
@@ -127,7 +128,7 @@ def make_typos(apps, site):
         "use member.local_store.get": lambda: member.local.get,
         "no query 'shar'": lambda: member.local.shar,
         "add is not one of": lambda: member.on_change(First.add),
-        "this member's queries": lambda: member.on_change(stranger.local_store.get, NEWS),
+        "this member's queries": lambda: member.on_change(other.local_store.get, NEWS),
         "decorates a function": lambda: member.on_change(First.share, 1)(None),
         "has no event loop": lambda: member.on_change(First.share, 1)(on_loop),
         "while_leader": lambda: member.while_leader(on_loop),
@@ -258,3 +259,28 @@ def stall_a_close(apps, site):
     app.call(app.reopen)
     for words in ("is still running", "does not answer"):
         apps.log.discard(words)
+
+
+def leave(apps, site):
+    """End the run: the member leaves its cluster, and closes in all processes, unless it is the last one."""
+    service = site.service
+    service.buffer_bytes = 1 << 17
+    service.run(0.1)  # for the pipes to drain
+    service.expect("H9", apps.why_not_calm)
+    app = pick(site, site.workers)
+    if service.plan.members == 1:
+        with app.raising("H10", LastVoter):
+            app.call(app.member.leave)
+        runs = len(apps.runs)
+        service.expect("H13", lambda: len(apps.runs) == runs and "no tick runs after a refused leave", 6)
+        return
+    for each in site.workers:
+        each.is_closing = True
+    try:
+        app.call(app.member.leave)
+    except QuorateError as error:
+        raise InvariantError("H10", f"{app} cannot leave a calm cluster: {error}") from error
+    service.expect("H10", lambda: [f"{each} is open" for each in site.workers if not each.process.is_over], 5)
+    for each in site.workers:
+        each.call(each.check_is_down, MemberClosed)
+    service.run(0)

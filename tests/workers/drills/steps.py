@@ -1,11 +1,8 @@
-"""What the drills share. Each disturbs a calm site with at least two apps, and checks what the user sees meanwhile."""
+"""Steps that the drills of several subjects share."""
 
 from contextlib import contextmanager
 
-from quorate.member.errors import MemberClosed
-from quorate.raft.errors import LastVoter, QuorateError
 from quorate.transport_sim.service.workload import Step
-from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.machine import addressed
 from tests.workers.releases import First
 
@@ -13,8 +10,8 @@ HELD_UP = "other code or settings stay in force"
 WAITING = "schedules wait"
 
 
-def drill(kind, drills):
-    """Return a decorator that lists a drill, for the runs with this kind of fault."""
+def in_run_drill(drills, kind):
+    """Return a decorator that lists a drill for a calm site with at least two apps, in runs with this kind of fault."""
 
     def add(function):
         drills.append(Step(kind, function))
@@ -31,9 +28,12 @@ def attached(site):
     return pick(site, [each for each in site.workers if each is not site.holder])
 
 
-def add(app):
-    command = addressed(f"drill-{app.service.scheduler.events}", First._typed.calls["add"].encode((), {}))
-    app.call(app.member.propose, command)
+def encoded(name, *arguments, release=First):
+    return release._typed.calls[name].encode(arguments, {})
+
+
+def add_command(number):
+    return addressed(f"drill-{number}", encoded("add"))
 
 
 @contextmanager
@@ -79,28 +79,3 @@ def until_copied(site):
 def job_holder(service):
     (app,) = [each for each in service.workers if each.program.lead is not None]
     return app
-
-
-def leave(apps, site):
-    """End the run: the member leaves its cluster, and closes in all processes, unless it is the last one."""
-    service = site.service
-    service.buffer_bytes = 1 << 17
-    service.run(0.1)  # for the pipes to drain
-    service.expect("H9", apps.why_not_calm)
-    app = pick(site, site.workers)
-    if service.plan.members == 1:
-        with app.raising("H10", LastVoter):
-            app.call(app.member.leave)
-        runs = len(apps.runs)
-        service.expect("H13", lambda: len(apps.runs) == runs and "no tick runs after a refused leave", 6)
-        return
-    for each in site.workers:
-        each.is_closing = True
-    try:
-        app.call(app.member.leave)
-    except QuorateError as error:
-        raise InvariantError("H10", f"{app} cannot leave a calm cluster: {error}") from error
-    service.expect("H10", lambda: [f"{each} is open" for each in site.workers if not each.process.is_over], 5)
-    for each in site.workers:
-        each.call(each.check_is_down, MemberClosed)
-    service.run(0)

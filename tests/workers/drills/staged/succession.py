@@ -1,4 +1,4 @@
-"""Scenes in which the member passes to another process, or must not (H10, H11)."""
+"""Drills in which the member passes to another process, or must not (H10, H11)."""
 
 from functools import partial
 from unittest.mock import Mock, patch
@@ -11,13 +11,13 @@ from quorate.raft.errors import UsageError
 from quorate.runtime.options import AUTO
 from quorate.transport_zmq.errors import CannotListen
 from quorate.typed.errors import NeedsVersion
-from tests.workers.drills import HELD_UP, stalled
+from tests.workers.drills.staged.drill import worker_drill
+from tests.workers.drills.staged.stage import PIPE_S, REPORT_S
+from tests.workers.drills.steps import HELD_UP, stalled
 from tests.workers.releases import First, Retyped, Second, Third
-from tests.workers.scenes import stage
-from tests.workers.scenes.stage import PIPE_S, REPORT_S
 
-SCENES = []
-scene = partial(stage.scene, SCENES)
+DRILLS = []
+drill = partial(worker_drill, DRILLS)
 
 RELEASES = {"A": First, "B": Second, "C": Third}
 NEW_QUERY = Third._typed.calls["is_even"]
@@ -25,8 +25,8 @@ HEAD_START_S = 1
 HANDOVER_S = 0.35  # two reports and a shutdown
 
 # Processes in the order of their starts, each with its release. Some then `exit` or are `paused`. The member passes to
-# the `heir`, who may have to wait for another's head start, or else stays where it is. A `child` has the process before
-# it as its reloader, and a `tuned` one has other settings.
+# the `heir`, which may have to wait for another's head start, or else stays where it is. A `child` has the process
+# before it as its reloader, and a `tuned` one has other settings.
 SUCCESSIONS = (
     "A exits, A tuned heir",
     "A exits, A tuned heir waits, B",
@@ -47,11 +47,11 @@ SUCCESSIONS = (
 )
 
 
-def _succeed(cast, stage):
+def _succeed(lineup, stage):
     site = stage.site
     site.accept_changes = ("results",)
-    parts = {}
-    for release, *words in map(str.split, cast.split(", ")):
+    traits = {}
+    for release, *words in map(str.split, lineup.split(", ")):
         worker = stage.start(
             RELEASES[release],
             options=int("tuned" in words),
@@ -61,31 +61,31 @@ def _succeed(cast, stage):
             reloader=site.started[-1] if "child" in words else None,
         )
         worker.is_master = "master" in words
-        parts[worker] = words
+        traits[worker] = words
         stage.ready(worker)
     stage.run(2 * REPORT_S)
     stage.audit()
     launches = site.launches
-    is_vacant = "exits" in parts[site.holder]
-    for worker, words in parts.items():
+    is_vacant = "exits" in traits[site.holder]
+    for worker, words in traits.items():
         worker.is_frozen = "paused" in words
         if "exits" in words:
             worker.kill()
-    heirs = [each for each in parts if "heir" in parts[each]]
+    heirs = [each for each in traits if "heir" in traits[each]]
     for heir in heirs:
-        wait_s = HEAD_START_S * ("waits" in parts[heir])
+        wait_s = HEAD_START_S if "waits" in traits[heir] else 0
         slack_s = PIPE_S if is_vacant and not wait_s else HANDOVER_S
         stage.until("the takeover", lambda: site.launches > launches, wait_s + slack_s, wait_s)
         stage.require(site.holder is heir, f"{site.holder} takes over instead of {heir}")
-        is_returning = any(each.reloader is heir for each in parts)
+        is_returning = any(each.reloader is heir for each in traits)
         stage.require(not (is_returning and site.runtime.settings.accept_changes), "replaced code accepts changes")
     if not heirs:
         stage.never("a process takes over", lambda: site.launches > launches, HEAD_START_S + HANDOVER_S)
     stage.warnings.discard(HELD_UP)
 
 
-for cast in SUCCESSIONS:
-    scene("H11")(partial(_succeed, cast), "_".join(cast.replace(",", "").split()))
+for lineup in SUCCESSIONS:
+    drill("H11")(partial(_succeed, lineup), "_".join(lineup.replace(",", "").split()))
 
 
 def _ask(stage, worker, timeout_s):
@@ -93,7 +93,7 @@ def _ask(stage, worker, timeout_s):
     return stage.begin(worker, worker.process.read_at_owner, NEW_QUERY.encode((), {}), Deadline(timeout_s))
 
 
-@scene("H11")
+@drill("H11")
 def hold_a_deploy_up(stage):
     """A process names those that hold it up, and its new query waits for them, but for nothing else."""
     ask = partial(_ask, stage)
@@ -103,7 +103,7 @@ def hold_a_deploy_up(stage):
     stage.until("the warning", lambda: stage.warnings.lines, 3.1, 2)
     stage.logged(f"(pid {owner.pid} and 1 more)")
     stage.read(new, PIPE_S)
-    stage.require(not new.process.has_code_in_force, "a process takes its new code to be in force")
+    stage.require(not new.process.has_code_in_force, "a process assumes that its new code is in force")
     with stage.raising(NeedsVersion, "and 1 more"):
         stage.result(ask(new, 0.3), 0.31, 0.29)
     stage.exchanged(new, calls=2, follow=0)
@@ -132,10 +132,12 @@ def hold_a_deploy_up(stage):
     stage.require(not waiting, f"the calls of {waiting} would wait for code that is in force")
 
 
-@scene("H11")
+@drill("H11")
 def recycle_workers(stage):
-    """A master has a second each time that it loses its last worker. A start waits for a takeover that is imminent."""
-    master, worker, new = stage.start(), stage.start(), stage.start(Second)
+    """A master gets one second whenever it loses its last worker. A start waits for a takeover that is imminent."""
+    master = stage.start()
+    worker = stage.start()
+    new = stage.start(Second)
     master.is_master = True
     stage.ready(master, worker, new)
     for _ in range(2):
@@ -158,11 +160,12 @@ def recycle_workers(stage):
     stage.warnings.discard(HELD_UP)
 
 
-@scene("T4")
+@drill("T4")
 def refuse_a_class(stage):
-    """A class that does not fit fails at its start, or else at its turn, and never disturbs the member."""
+    """A class that does not fit fails at its start, or else at its takeover, and never disturbs the member."""
     owner = stage.start()
-    stage.write(*stage.ready(owner))
+    stage.ready(owner)
+    stage.write(owner)
     refused = stage.start(Retyped, is_dev=True).process
     stage.until("the refusal", lambda: refused.is_over, PIPE_S)
     stage.require(isinstance(refused.failure.__cause__, SchemaDiffers), f"a start fails with {refused.failure}")
@@ -185,7 +188,7 @@ def refuse_a_class(stage):
     stage.warnings.discard(HELD_UP)
 
 
-@scene("H10")
+@drill("H10")
 def fail_the_member(stage):
     """It fails at once in all processes with the owner's edition. Another edition gets one try."""
     owner, same, other = stage.ready(stage.start(), stage.start(), stage.start(Second))
@@ -211,7 +214,7 @@ def fail_the_member(stage):
     stage.require(not heir.process.why_not_ready(), "a process would take over with code that has never worked")
 
 
-@scene("H10")
+@drill("H10")
 def never_release_the_port(stage):
     """A successor tries for some seconds, however long it has been held up before."""
     owner, old, new = stage.ready(stage.start(), stage.start(), stage.start(Second))
@@ -225,7 +228,7 @@ def never_release_the_port(stage):
     stage.logged("in use")
 
 
-@scene("H10", join=AUTO, may_split=True)
+@drill("H10", join=AUTO, may_split=True)
 def lose_the_data(stage):
     owner, heir, other = stage.ready(stage.start(), stage.start(), stage.start(Second))
     stage.write(owner)

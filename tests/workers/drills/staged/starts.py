@@ -12,15 +12,20 @@ from quorate.member.guests import sockets
 from quorate.member.sharing.process import Process
 from quorate.member.sharing.protocol import Role
 from quorate.transport_sim.world.machine import failing_snapshot
-from tests.workers.bare.stage import KEY, PROMPT_S, failing
+from tests.workers.drills.staged.drill import app_drill
+from tests.workers.drills.staged.stage import KEY, PROMPT_S, failing
 from tests.workers.threads import sleep
 
+DRILLS = []
+drill = partial(app_drill, DRILLS)
 
+
+@drill()
 def fork_helpers(stage):
     """A forked child is a helper while its parent lives, unless that is a master, or it calls `start` itself."""
-    owner = stage.start()
-    for ending in stage.rng.shuffle(["start", "master", "orphan"]):
-        parent = stage.start()
+    owner = stage.start_app()
+    for ending in stage.step_rng.shuffle(["start", "master", "orphan"]):
+        parent = stage.start_app()
         child = stage.fork(parent)
         leaves_work = partial(child.call, child.member._dispatcher.leaves_work_to_others)
         staleness_s = child.call(getattr, child.member, "staleness_s")
@@ -41,9 +46,10 @@ def fork_helpers(stage):
     child.require("H11", not child.pipes and child not in stage.site.roster, "takes part without a use")
 
 
+@drill()
 def race_a_start(stage):
     """A first use waits for a start in another thread, and a local read for an owner that is slow to answer."""
-    owner = stage.start()
+    owner = stage.start_app()
     child = stage.fork(owner)
     with patch.object(child.rendezvous, "lock", lambda: sleep(0.1)):  # and fails to get it
         threads = [child.spawn(child.open)]
@@ -53,16 +59,17 @@ def race_a_start(stage):
     stage.join("H9", 1, *threads)
     child.require("H9", len(child.pipes) == 1, f"attaches {len(child.pipes)} times")
 
-    for app in (stage.fork(child), stage.create(is_guest=True)):
+    for app in (stage.fork(child), stage.create_app(is_guest=True)):
         with patch.object(app.rendezvous, "connect", return_value=None):
             reader = app.spawn(partial(app.member.local_store.get, KEY))
             stage.run(1.2)
         stage.join("H4", 2, reader)
 
 
+@drill()
 def defer_a_start(stage):
     """Under uWSGI a member starts after the fork. A guest starts when it is used, which a subscription does."""
-    app = stage.create()
+    app = stage.create_app()
     member = app.member
     hook = app.lifecycle.before_first_use = Mock()
     for _ in range(2):
@@ -74,41 +81,43 @@ def defer_a_start(stage):
         app.require("H9", hook.called and member.ready, "serves before it has started")
         app.call(app.close_member)
 
-    owner = stage.start()
+    owner = stage.start_app()
     owner.call(owner.member.put, KEY, b"value")
-    guest = stage.start(is_guest=True)
+    guest = stage.start_app(is_guest=True)
     heard = []
     guest.call(guest.member.on_change(guest.member.local_store.get, KEY), heard.append)
-    stage.expect("H14", 2, lambda: heard == [b"value"], "the callback of a guest has not been called")
+    stage.within("H14", 2, lambda: heard == [b"value"], "the callback of a guest has not been called")
     guest.require("H14", not guest.member.is_leader, "leads as a guest")
 
 
+@drill()
 def time_a_start(stage):
-    """Work on the state extends `start_timeout`, but not for ever. A close cancels only the start that it meets."""
-    stage.start()
-    for is_working, least_s, most_s in ((False, 0.2, 0.4), (True, 1, 1.5)):
-        app = stage.create(start_timeout=0.2)
+    """Work on the state extends `start_timeout`, but not forever. A close cancels only the start that it meets."""
+    stage.start_app()
+    for is_working, min_s, max_s in ((False, 0.2, 0.4), (True, 1, 1.5)):
+        app = stage.create_app(start_timeout=0.2)
         with (
             patch.object(Process, "why_not_ready", return_value="it is busy"),
             patch.object(NodeActor, "is_working", is_working),
-            app.within("H1", most_s, "a start that fails", at_least=least_s - 0.001),
+            app.within("H1", max_s, "a start that fails", at_least=min_s - 0.001),
             app.raising("H1", MemberNotReady, "it is busy"),
         ):
             app.call(app.open)
     with (
         patch.object(lifecycle, "resolve", side_effect=[False, True]),
-        stage.log.expecting("H1", "waits for its name"),
+        stage.warnings.expecting("H1", "waits for its name"),
         app.lifecycle.starting(),
     ):
         app.call(app.lifecycle.wait_for_name, 1)
 
 
+@drill()
 def use_the_process(stage):
     """A member takes only what it was offered: a registry, the switch interval, and a port once a guest knocks."""
     stage.site.keywords["switch_interval_us"] = 500
     registry = Mock()
     with patch.object(lifecycle, "sys") as interpreter:
-        apps = [stage.start(registry=registry), stage.start()]
+        apps = [stage.start_app(registry=registry), stage.start_app()]
     first = apps[0]
     first.require("H2", interpreter.setswitchinterval.called, "ignores switch_interval_us")
     first.require("H2", registry.register.called and first.lifecycle.runtime.metrics, "publishes no metrics")
@@ -122,11 +131,8 @@ def use_the_process(stage):
         warning = nullcontext()
         if app is not first:
             stage.site.host.machine.trouble = partial(failing_snapshot, after=0)
-            warning = stage.log.expecting("H2", "stops without a snapshot")
+            warning = stage.warnings.expecting("H2", "stops without a snapshot")
         with warning:
             app.call(app.run_exit_handlers)
         stage.run(PROMPT_S)
     first.require("H2", registry.unregister.called, "publishes metrics after its end")
-
-
-DRILLS = fork_helpers, race_a_start, defer_a_start, time_a_start, use_the_process

@@ -11,9 +11,13 @@ from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.raft.messages import Message
 from quorate.runtime.forwarding import MemberConnection
 from quorate.transport_zmq.errors import NotAnswerable
-from tests.workers.bare.stage import KEY, PROMPT_S, encoded, failing, on_cluster
+from tests.workers.drills.staged.drill import app_drill
+from tests.workers.drills.staged.stage import KEY, PROMPT_S, failing
+from tests.workers.drills.steps import encoded
 from tests.workers.releases import First, Second, Third
 
+DRILLS = []
+drill = partial(app_drill, DRILLS)
 CHECK_S = 0.3  # by which a call that polls may notice a timeout or a close late
 
 
@@ -42,9 +46,9 @@ def _lagging(app):
     network.release(hold)
 
 
-@on_cluster(3)
+@drill(members=3)
 def follow_the_leader(stage):
-    """Writes go straight to the leader, and reads stay at home. A member may also ask for its own removal."""
+    """Writes go straight to the leader, and reads stay local. A member may also ask for its own removal."""
     owners = stage.start_cluster()
     for leader in owners[1:]:
         leader.call(leader.member.cluster.transfer_leadership, leader.member.name)
@@ -70,11 +74,11 @@ def follow_the_leader(stage):
         app.call(app.member.cluster.remove_member, other.member.name, 0.2)
 
 
-@on_cluster(3)
+@drill(members=3)
 def lag_behind_writes(stage):
     """A committed write waits for this replica until it is applied, its time is up, or the member closes."""
     _, owner, _ = stage.start_cluster()
-    app = stage.start(owner.site)
+    app = stage.start_app(owner.site)
     app.call(app.member.incr, KEY)
     with _lagging(owner):
         writer = app.spawn(partial(app.member.put, KEY, b"", timeout=10))
@@ -84,20 +88,20 @@ def lag_behind_writes(stage):
             stage.join("H3", 2, late)
         owner.spawn(owner.close_member)
         stage.join("H1", 0.001, closed)
-        stage.expect("H10", 3, lambda: owner.site.holder is app, "no process has taken over")
+        stage.within("H10", 3, lambda: owner.site.holder is app, "no process has taken over")
         app.require("H3", not writer.dead, "returns from a write that it has not applied")
     stage.join("H3", 1.5, writer)
 
 
-@on_cluster(3)
+@drill(members=3)
 def keep_a_new_query(stage):
     """A member that cannot answer passes a query on, unless only its own release has that query."""
-    for site in stage.service.deployed_sites:
+    for site in stage.deployed_sites:
         site.release = Second
     leader, old, _ = stage.start_cluster()
     old.call(old.close_member)
     old.site.release = Third
-    app = stage.start(old.site)
+    app = stage.start_app(old.site)
     new_query = encoded("is_even", release=Third)
     app.call(app.member.read, new_query)
     with _lagging(app):
@@ -108,7 +112,7 @@ def keep_a_new_query(stage):
         app.call(partial(app.member.read, new_query, node=leader.member.name))
 
 
-@on_cluster(3, witnesses=["n3"])
+@drill(members=3, witnesses=["n3"])
 def call_at_a_witness(stage):
     """A witness learns the machine from the others, and passes every call on."""
     leader, _, witness = stage.start_cluster()
@@ -118,13 +122,13 @@ def call_at_a_witness(stage):
         witness.call(witness.member.incr, KEY)
     with leader.raising("H3", UnknownNode):
         leader.call(partial(leader.member.read, None, node=2))
-    app = stage.start(witness.site)
-    stage.service.network.partition(["n1", "n2"], ["n3"])
+    app = stage.start_app(witness.site)
+    stage.network.partition(["n1", "n2"], ["n3"])
     with app.raising("H3", Unavailable, "no member with a state machine"):
         app.call(app.member.get, KEY, 0.3)
     witness.is_frozen = True
     witness.site.host.pause(2_000_000)
-    with stage.log.expecting("H11", "does not answer"), app.raising("H11", Unavailable, f"pid {witness.pid}"):
+    with stage.warnings.expecting("H11", "does not answer"), app.raising("H11", Unavailable, f"pid {witness.pid}"):
         app.call(app.member.get, KEY, 0.5)
     reader = failing(app, "H1", MemberClosed, "", app.member.get, KEY)
     stage.run(0.01)
@@ -132,9 +136,10 @@ def call_at_a_witness(stage):
     stage.join("H1", CHECK_S, reader)
 
 
+@drill()
 def stall_batches(stage):
     """Calls in the mailbox of a stalled node end on time, and a patient read runs only once."""
-    app = stage.start()
+    app = stage.start_app()
     member = app.member
     host = stage.site.host
     app.call(member.incr, KEY)
@@ -165,6 +170,3 @@ def stall_batches(stage):
     stage.run(0.01)
     app.spawn(app.close_member)
     stage.join("H1", 0.001, *calls)
-
-
-DRILLS = follow_the_leader, lag_behind_writes, keep_a_new_query, call_at_a_witness, stall_batches

@@ -1,4 +1,4 @@
-"""Scenes in which a copy of the state falls behind, diverges or is replaced (H9, N12)."""
+"""Drills in which a copy of the state falls behind, diverges or is replaced (H9, N12)."""
 
 import weakref
 from functools import partial
@@ -9,13 +9,13 @@ from quorate.member.sharing import attachment, copies
 from quorate.raft.errors import ReadFailed
 from quorate.raft.machines import state_digest
 from quorate.transport_sim.service.environment import Plan
-from tests.workers.drills import stalled
+from tests.workers.drills.staged.drill import worker_drill
+from tests.workers.drills.staged.stage import PIPE_S, REPORT_S, flow_of
+from tests.workers.drills.steps import stalled
 from tests.workers.releases import First
-from tests.workers.scenes import stage
-from tests.workers.scenes.stage import PIPE_S, REPORT_S, flow_of
 
-SCENES = []
-scene = partial(stage.scene, SCENES)
+DRILLS = []
+drill = partial(worker_drill, DRILLS)
 COMPACTING = Plan(1).config | {"snapshot_entries": 5, "snapshot_tail_entries": 2}
 REST_S = 0.02
 SNAPSHOT_S = 0.08  # to store and send one
@@ -64,9 +64,9 @@ def _slowly(worker):
     return patch.multiple(worker.process.launcher.slicer, _is_late=lambda _: True, rest_ms=lambda: 1000 * REST_S)
 
 
-@scene("H9")
+@drill("H9")
 def work_off_a_backlog(stage):
-    """A copy leaves its loop and its readers their turns, queues little, and needs no snapshot after a takeover."""
+    """A copy yields to its loop and its readers, queues little, and needs no snapshot after a takeover."""
     owner, heir = stage.ready(stage.start(), stage.start())
     reader = _reader(stage)
     stage.write(owner)
@@ -95,7 +95,8 @@ def work_off_a_backlog(stage):
             stage.require(copy.index == index + 1, "a copy applies its backlog without a rest")
             stage.require(stage.copied(reader, 15 * REST_S) is copy, "a copy that lags is replaced")
 
-    store = copy.store = copy.store.inner  # without its recorder
+    store = copy.store.inner  # without its recorder
+    copy.store = store
     heir.kill()
     read = partial(copy.state_lock.read, getattr, copy, "machine")
     stage.run(0.5)
@@ -135,14 +136,15 @@ def _follow_a_busy_member(stage):
 
 
 for machine in (First, Saved, Untyped):
-    scene("H9", machine=machine, config=COMPACTING)(_follow_a_busy_member, f"follow_a_busy_{machine.__name__}")
+    drill("H9", machine=machine, config=COMPACTING)(_follow_a_busy_member, f"follow_a_busy_{machine.__name__}")
 
 
-@scene("H9", compare_ms=300)
+@drill("H9", compare_ms=300)
 def diverge_silently(stage):
     """No result shows the difference, but the next digest does, even if it takes several steps."""
     (owner,) = stage.ready(stage.start())
-    sound, corrupt = _reader(stage), _reader(stage)
+    sound = _reader(stage)
+    corrupt = _reader(stage)
     stage.change(state_digest, PIECE_BYTES=1)
     stage.copied(sound)
     stage.copied(corrupt).machine.inner.count += 1
@@ -159,25 +161,28 @@ def diverge_silently(stage):
     stage.copied(sound)
 
 
-@scene("H9", machine=Incomparable)
+@drill("H9", machine=Incomparable)
 def diverge_with_permission(stage):
+    """A class that is not comparable causes no warning."""
     (owner,) = stage.ready(stage.start())
     stage.copied(_reader(stage)).machine.inner.count += 1
     stage.write(owner)
     stage.run(2 * REPORT_S)
 
 
-@scene("N12")
+@drill("N12")
 def diverge_while_behind(stage):
     """A copy that goes wrong in its replay starts again from a newer snapshot. One that lags is compared too."""
     restore = copies.Copy.restore
 
     def restore_wrongly(copy, chunks):
         restore(copy, chunks)
-        copy.machine.inner.count += copy.is_replaying
+        if copy.is_replaying:
+            copy.machine.inner.count += 1
 
     (owner,) = stage.ready(stage.start())
-    lagging, late = _reader(stage), _reader(stage)
+    lagging = _reader(stage)
+    late = _reader(stage)
     stage.write(owner)
     copy = stage.copied(lagging)
     stage.write(owner, 3)
@@ -198,11 +203,13 @@ def diverge_while_behind(stage):
         copy.state_lock.read(getattr, copy, "machine")
 
 
-@scene("N12")
+@drill("N12")
 def capture_during_a_restore(stage):
     """While commands wait for the owner's work on its state, only a copy that has been current may use the CPU."""
     (owner,) = stage.ready(stage.start())
-    current, replaying, restoring = _reader(stage), _reader(stage), _reader(stage, 3 * REPORT_S)
+    current = _reader(stage)
+    replaying = _reader(stage)
+    restoring = _reader(stage, 3 * REPORT_S)
     stage.copied(current)
     with _slowly(replaying):
         with patch.object(current.process.replica().state_lock, "begin_change", lambda: False):
@@ -220,13 +227,14 @@ def capture_during_a_restore(stage):
     stage.copied(restoring)
 
 
-@scene("N12")
+@drill("N12")
 def wait_for_a_snapshot(stage):
     """The owner asks its node once for each copy, and passes a failure on unless it is transient."""
     stage.ready(stage.start())
     node = stage.site.runtime.node
     stage.change(node, request_snapshot=Mock(), withdraw_snapshot_request=Mock())
-    reader, dying = _reader(stage), _reader(stage)
+    reader = _reader(stage)
+    dying = _reader(stage)
     outcome = stage.reading(reader)
     for count, error in enumerate((ReadFailed("later"), MemoryError()), 1):
         stage.run(2 * REPORT_S)
@@ -243,7 +251,7 @@ def wait_for_a_snapshot(stage):
     stage.until("the withdrawal of a request", lambda: node.withdraw_snapshot_request.called, PIPE_S)
 
 
-@scene("T5", 3)
+@drill("T5", members=3)
 def copy_a_provisional_state(stage):
     """The copies at a member with other code follow its state, and then the one that replaces it."""
     stage.ready(*[stage.start(site=site) for site in stage.deployed_sites])

@@ -4,10 +4,21 @@ from unittest.mock import patch
 
 from quorate.transport_sim.world.checker_state import InvariantError
 
+
+def _reset(pipe, cluster, index):
+    pipe.reset()
+    return cluster, index
+
+
+def _stall(pipe, cluster, index):
+    pipe.stall()
+    return cluster, index
+
+
 _MISHAPS = {
     "belongs to another cluster": lambda pipe, cluster, index: (1, index),
     "lags behind": lambda pipe, cluster, index: (cluster, 2**40),
-    "does not answer": lambda pipe, *seen: pipe.reset() or seen,
+    "does not answer": _reset,
 }
 
 
@@ -28,7 +39,8 @@ def _check_staleness(*guests):
 
 def drill_guests(site, new_guest):
     service = site.service
-    steady, forgotten = new_guest(), new_guest()
+    steady = new_guest()
+    forgotten = new_guest()
     steady.skew_ms = 1_000_000  # ahead, so that a time that is not translated seems old
     service.expect("H14", lambda: steady.process.why_not_ready() or forgotten.process.why_not_ready(), 1.5)
     _check_staleness(steady, forgotten)
@@ -42,7 +54,7 @@ def drill_guests(site, new_guest):
     service.expect("H14", interrupted.process.why_not_ready, 1.5)
     interrupted.reset()  # nothing may be sent on that pipe any more
 
-    unheard = new_guest(lambda pipe, *seen: pipe.stall() or seen)
+    unheard = new_guest(_stall)
     for words, mishap in _MISHAPS.items():
         guest = new_guest(mishap)
         _expect_reason(guest, words, 0.3)
@@ -61,7 +73,7 @@ def drill_guests(site, new_guest):
 
 
 def _lose_readiness(site, guest):
-    """A guest stays through a moment of that, as at a transfer of the leadership, but no longer."""
+    """A guest stays with a member that is briefly unready, as during a leadership transfer, but no longer."""
     service = site.service
     owner = site.holder.process.owner
     connection = guest.connection

@@ -1,6 +1,6 @@
 """Drills without load or random delays, so that each step of a switch can be timed (contract T4, T5).
 
-Each scene begins and ends with one release on all replicas, and the seed decides their order.
+Each drill begins and ends with one release on all replicas, and the seed decides their order.
 """
 
 from contextlib import contextmanager
@@ -15,15 +15,16 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.cluster_setting import MODEL
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED
-from tests.deploys.drills import Drill, status_of
+from tests.deploys.drills.drill import Drill, status_of
+from tests.support.drills import in_drill
 
 PROMPT = 0.15  # in election timeouts: several round trips and snapshots, but less than the period of reports
 SOON = 25  # likewise, where elections or restarts take most of the time
 LATENCY_US = 100
 
 
-class Scenes(Drill):
-    """Plays each of `_scenes` with the leader and the other replicas. Times are in election timeouts."""
+class TimedDrills(Drill):
+    """Calls each of `_drills` with the leader and the other replicas. Times are in election timeouts."""
 
     witnesses = ("n3",)  # so the leader is the last holder once its peer has other code
     snapshot_entries = 10_000
@@ -41,15 +42,22 @@ class Scenes(Drill):
         service.cluster.setting.sliced_work = 0
         service.network.network_conditions = NetworkConditions(usual_us=LATENCY_US)
         self._is_gentle = False
-        for scene in self._rng.shuffle(self._scenes()):
-            service.log(f"scene: {scene.__name__.replace('_', ' ').strip()}")
-            self._call("pay")
-            leader = self._leader()
-            self._complete(scene(leader, *self._rng.shuffle([each for each in self._replicas if each is not leader])))
-            self._signals.expect_status(others=())
+        for drill in self._rng.shuffle(self._drills()):
+            name = drill.__name__.lstrip("_")
+            service.log(f"drill: {name}")
+            with in_drill(name):
+                self._perform(drill)
+
+    def _perform(self, drill):
+        self._call("pay")
+        leader = self._leader()
+        others = self._rng.shuffle([each for each in self._replicas if each is not leader])
+        release = drill(leader, *others)
+        self._complete(release)
+        self._signals.expect_status(others=())
 
     def _start_calls(self):
-        """The scenes make their own."""
+        """The drills make their own."""
 
     def _run(self, timeouts, is_done):
         until_us = self.service.scheduler.now_us + int(timeouts * self.service.cluster.timeout_us)
@@ -112,13 +120,13 @@ class Scenes(Drill):
         network.release(hold)
 
 
-class Handovers(Scenes):
+class Handovers(TimedDrills):
     """Three voters pass the state and the leadership around."""
 
     witnesses = ()
     snapshot_entries = 6
 
-    def _scenes(self):
+    def _drills(self):
         return [self._elect_canary, self._silence_source, self._roll_back_field, self._digest_slowly, self._keep_busy]
 
     def _elect_canary(self, leader, canary, other):
@@ -190,10 +198,10 @@ class Handovers(Scenes):
         return self._current
 
 
-class Successions(Scenes):
+class Successions(TimedDrills):
     """The last holder is to leave, and its heir may be unable to take over."""
 
-    def _scenes(self):
+    def _drills(self):
         return [self._object, self._save_slowly, self._fail_to_read]
 
     def excuses(self, worker, error):
@@ -258,10 +266,10 @@ class Successions(Scenes):
         return release
 
 
-class Windows(Scenes):
+class Windows(TimedDrills):
     """The last holder dies, and its heir has run the last command with other code."""
 
-    def _scenes(self):
+    def _drills(self):
         return [self._contradict_digest, self._restore_slowly, self._contradict_result]
 
     def _contradict_digest(self, holder, heir):

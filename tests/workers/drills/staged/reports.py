@@ -1,4 +1,4 @@
-"""Scenes in which an attached process must see what its owner does, and as soon (H4, H9, H10, H12)."""
+"""Drills in which an attached process must promptly see what its owner sees (H4, H9, H10, H12)."""
 
 from functools import partial
 from unittest.mock import Mock
@@ -8,13 +8,13 @@ from quorate.member.errors import MemberClosed
 from quorate.member.sharing import attachment
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.errors import LastVoter, MemberRemoved, OutcomeUnknown, ReadFailed, UsageError
-from tests.workers.drills import stalled
+from tests.workers.drills.staged.drill import worker_drill
+from tests.workers.drills.staged.stage import PIPE_S, REPORT_S, WRITE_S, flow_of
+from tests.workers.drills.steps import stalled
 from tests.workers.releases import Second
-from tests.workers.scenes import stage
-from tests.workers.scenes.stage import PIPE_S, REPORT_S, WRITE_S, flow_of
 
-SCENES = []
-scene = partial(stage.scene, SCENES)
+DRILLS = []
+drill = partial(worker_drill, DRILLS)
 SILENT = "does not answer"
 
 
@@ -28,9 +28,9 @@ def _leaving(stage, worker, timeout_s):
     return stage.begin(worker, worker.process.leave, Deadline(timeout_s))
 
 
-@scene("H9")
+@drill("H9")
 def idle(stage):
-    """An owner works only for those that need it, and for those at once."""
+    """An owner does no needless work, and serves an attached process at once."""
     (owner,) = stage.ready(stage.start())
     state = stage.site.runtime.state
     stage.change(state, why_not_ready=Mock(wraps=state.why_not_ready))
@@ -67,7 +67,7 @@ def idle(stage):
         stage.require(worker.pipes[0].backlog_bytes < 1500, "a process queues calls without a limit")
 
 
-@scene("H12")
+@drill("H12")
 def pass_the_jobs(stage):
     """Jobs start as soon as they may, and lose their tenure as soon as they must."""
     leads = {}
@@ -113,7 +113,7 @@ def pass_the_jobs(stage):
     stage.require(not third.jobs.is_leader, "a tenure outlasts the claim of a successor")
 
 
-@scene("H9", 3, witnesses=["n3"])
+@drill("H9", members=3, witnesses=["n3"])
 def relay_calls(stage):
     """Calls pass through the owner of a follower or a witness, whoever leads."""
     stage.pairs()
@@ -148,7 +148,7 @@ def relay_calls(stage):
     _refuse_reads(stage, witness[:1], UsageError, "witness")
 
 
-@scene("H4", 3)
+@drill("H4", members=3)
 def take_over_in_isolation(stage):
     """A copy serves while the new owner cannot replay its log. Without one, only the first read waits."""
     (owner, heir), *_ = stage.pairs()
@@ -180,7 +180,7 @@ def take_over_in_isolation(stage):
     stage.warnings.lines.clear()
 
 
-@scene("H1", 2)
+@drill("H1", members=2)
 def stop_serving(stage):
     """All processes give the member's reason for not serving, even those with a copy."""
     (leader, _), workers = stage.pairs()
@@ -208,7 +208,7 @@ def stop_serving(stage):
     _refuse_reads(stage, workers, MemberRemoved)
 
 
-@scene("H10", 3)
+@drill("H10", members=3)
 def leave_one_by_one(stage):
     """Whichever process asks, the member closes in all at once."""
     (owner, worker), *followers = stage.pairs()
@@ -234,7 +234,7 @@ def leave_one_by_one(stage):
     stage.warnings.discard(SILENT)
 
 
-@scene("H11")
+@drill("H11")
 def pause_at_each_step(stage):
     """A process names an owner that does not answer. It takes over as soon as that one is gone."""
     owner = stage.start()
@@ -247,6 +247,8 @@ def pause_at_each_step(stage):
     owner.is_frozen = True
     attaching = stage.start()
     stage.says(attaching.process.why_not_ready(), f"(pid {owner.pid}) {SILENT}")
-    stage.require(not attaching.process.has_code_in_force, "a process takes its code to be in force without a report")
+    stage.require(
+        not attaching.process.has_code_in_force, "a process assumes that its code is in force without a report"
+    )
     owner.kill()
     stage.until("the takeover", lambda: stage.site.holder is attaching, PIPE_S)

@@ -1,4 +1,4 @@
-"""Drills for schedules in threads (H13). See `apps.py`, and `tests/crons` for those that need no threads."""
+"""Drills for schedules in threads (H13). See `tests/crons` for those that need no threads."""
 
 from functools import partial
 from unittest.mock import patch
@@ -7,13 +7,12 @@ from quorate.member.ticks.board import OFFERS, TOKEN
 from quorate.queues import hooks
 from quorate.runtime.schedules import PREFIX, Progress
 from quorate.transport_sim.workloads.member_ports import JobFailed
-from tests.workers import drills
-from tests.workers.drills import WAITING, pick, stalled
+from tests.workers.drills.steps import WAITING, in_run_drill, pick, stalled
 from tests.workers.program import GRACE_S, INTERVAL_S, WARN_AFTER_S
 from tests.workers.threads import sleep
 
 DRILLS = []
-drill = partial(drills.drill, drills=DRILLS)
+drill = partial(in_run_drill, DRILLS)
 
 
 def next_run(apps, behaviour=lambda app, tick: None, seconds=8):

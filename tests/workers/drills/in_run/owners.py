@@ -1,4 +1,4 @@
-"""Drills for the choice of the process that runs a member, and for its absence (H9 to H11). See `apps.py`."""
+"""Drills for the choice of the process that runs a member, and for its absence (H9 to H11)."""
 
 from functools import partial
 from unittest.mock import patch
@@ -12,13 +12,21 @@ from quorate.member.sharing import owner
 from quorate.raft.errors import OutcomeUnknown, ReadFailed, UsageError
 from quorate.transport_zmq.errors import CannotListen
 from quorate.typed.errors import NeedsVersion
-from tests.workers import drills
-from tests.workers.drills import HELD_UP, attached, kill_others, outsider, paused, stalled, until_copied
+from tests.workers.drills.steps import (
+    HELD_UP,
+    attached,
+    in_run_drill,
+    kill_others,
+    outsider,
+    paused,
+    stalled,
+    until_copied,
+)
 from tests.workers.program import NEWS
 from tests.workers.releases import First, Second, Third
 
 DRILLS = []
-drill = partial(drills.drill, drills=DRILLS)
+drill = partial(in_run_drill, DRILLS)
 
 
 @drill("crash")

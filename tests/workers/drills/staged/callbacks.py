@@ -10,14 +10,19 @@ from quorate.member import leadership, local
 from quorate.member.errors import MemberFailed
 from quorate.raft.errors import ReadFailed
 from quorate.transport_sim.workloads.member_ports import JobFailed
-from tests.workers.bare.stage import KEY, PROMPT_S
+from tests.workers.drills.staged.drill import app_drill
+from tests.workers.drills.staged.stage import KEY, PROMPT_S
 from tests.workers.threads import sleep
 
+DRILLS = []
+drill = partial(app_drill, DRILLS)
 
+
+@drill()
 def pace_a_query(stage):
     """A subscription's query runs only with a cause, leaves the node most of the time, and logs each error once."""
-    app = stage.start()
-    now_s = stage.service.now_s
+    app = stage.start_app()
+    now_s = stage.now_s
     query = app.member.local.share
     answer = query.answer
     script = []  # for each of the next runs, its error or its duration
@@ -38,12 +43,12 @@ def pace_a_query(stage):
         for step in steps:
             script.append(step)
             stage.add(app)
-            stage.expect("H5", 3, lambda: not script, "a change has not run the query")
+            stage.within("H5", 3, lambda: not script, "a change has not run the query")
         return runs_s[-1] - runs_s[-2]
 
     def check_heard(seconds):
         total = stage.site.host.machine.inner.count
-        stage.expect("H5", seconds, lambda: heard[-1:] == [total], f"the callback has not heard of {total}")
+        stage.within("H5", seconds, lambda: heard[-1:] == [total], f"the callback has not heard of {total}")
 
     stage.add(app)
     stage.run(0.5)
@@ -54,10 +59,10 @@ def pace_a_query(stage):
     app.require("H5", len(runs_s) == 1, "runs a query without a change")
     app.require("H5", change(0.2, 0) < 0.2 + PROMPT_S, "pauses after a single slow query")
     app.require("H5", change(0.2, 0.2, 0) > 0.8, "keeps the state busy with a slow query")
-    with stage.log.expecting("H5", "KeyError", 2, 2):
+    with stage.warnings.expecting("H5", "KeyError", 2, 2):
         change(KeyError(), KeyError(), 0, KeyError())
     for error, lines in ((ReadFailed("busy"), 1), (MemberFailed("n1", "busy"), 0)):
-        with stage.log.expecting("H5", "busy", lines, lines):
+        with stage.warnings.expecting("H5", "busy", lines, lines):
             change(error)
         with app.within("H5", 1.5, "a retry of its query", at_least=0.5):
             check_heard(1.5)
@@ -69,10 +74,11 @@ def pace_a_query(stage):
     app.require("H5", len(runs_s) == runs, "runs a query during its close")
 
 
+@drill()
 def read_without_a_copy(stage):
     """A read that must not wait fetches a copy for the next one, except in a guest. One that waits has a limit."""
-    stage.start()
-    for app in (stage.start(), stage.start(is_guest=True)):
+    stage.start_app()
+    for app in (stage.start_app(), stage.start_app(is_guest=True)):
         app.call(app.member.incr, KEY)
         recent_store = partial(app.call, app.member._state.recent_store, 5)
         app.require("H9", recent_store() is None and not app.states(), "has a copy before it has read locally")
@@ -83,15 +89,16 @@ def read_without_a_copy(stage):
         app.call(app.member.local_store.get, KEY)
 
 
+@drill()
 def add_jobs(stage):
     """A job that is added during a tenure starts at once. It may return, fail, or close its own member."""
-    app = stage.start()
+    app = stage.start_app()
     declare = partial(app.call, app.member.while_leader)
     leads = []
     declare(leads.append)
-    stage.expect("H6", 2, lambda: leads, "the first job has not started")
+    stage.within("H6", 2, lambda: leads, "the first job has not started")
     lead = leads[0]
-    with app.within("H7", 0, "a wait without time"):
+    with app.within("H7", 0, "a wait with a timeout of NaN"):
         app.require("H7", not app.call(lead.lost.wait, math.nan), "has lost its tenure")
 
     durations_s = [0, 0, 0, 1.1]
@@ -104,34 +111,44 @@ def add_jobs(stage):
             sleep(durations_s.pop(0))
             raise JobFailed
 
-    with patch.object(leadership, "MAX_BACKOFF_S", 1), stage.log.expecting("H6", "the job functools.partial", 4, 4):
+    with (
+        patch.object(leadership, "MAX_BACKOFF_S", 1),
+        stage.warnings.expecting("H6", "the job functools.partial", 4, 4),
+    ):
         declare(partial(fail))
         stage.run(0.001)
-        app.require("H6", stage.log.lines, "has not started a job that was added during the tenure")
+        app.require("H6", stage.warnings.lines, "has not started a job that was added during the tenure")
         app.require("H2", not variables, "keeps the variables of a job that has failed")
         stage.run(2)
-        app.require("H6", stage.log.count("in 0.1 s") == 2, "backs off from a job that has run for long")
+        app.require("H6", stage.warnings.count("in 0.1 s") == 2, "backs off from a job that has run for a long time")
     app.require("H6", leads == [lead], "restarts a job that has returned")
     app.require("H2", len(app.jobs._watch._waiters) <= len(app.threads), "keeps waiters that have timed out")
 
     waiter = app.spawn(lead.lost.wait)
     declare(lambda _: app.close_member())
     stage.join("H7", 0.001, waiter)
-    stage.expect("H1", 1, lambda: not app.threads, "a job that closes its member waits for itself")
+    stage.within("H1", 1, lambda: not app.threads, "a job that closes its member waits for itself")
 
 
+@drill()
 def outlast_an_exit(stage):
     """A close warns of a job that ignores it. An exit claims no ticks once it has begun, and waits briefly for jobs."""
-    app = stage.start()
+    app = stage.start_app()
     calls = []
-    app.call(app.member.while_leader, lambda lead: (calls.append(lead), lead.lost.wait(), sleep(2.5)))
-    stage.expect("H6", 2, lambda: calls, "the job has not started")
-    with stage.log.expecting("H6", "is still running"):
+
+    def linger(lead):
+        calls.append(lead)
+        lead.lost.wait()
+        sleep(2.5)
+
+    app.call(app.member.while_leader, linger)
+    stage.within("H6", 2, lambda: calls, "the job has not started")
+    with stage.warnings.expecting("H6", "is still running"):
         app.call(app.close_member)
     app.call(app.member.every(1), calls.append)
     app.require("H13", len(app.threads) <= 1, "runs its schedules after its close")
     app.call(app.reopen)
-    stage.expect("H13", 5, lambda: len(set(map(type, calls[1:]))) == 2, "the job and a tick have not started")
+    stage.within("H13", 5, lambda: len(set(map(type, calls[1:]))) == 2, "the job and a tick have not started")
     app.call(app.lifecycle.begin_exit)
     calls.clear()
     stage.run(1.2)
@@ -140,12 +157,18 @@ def outlast_an_exit(stage):
         app.call(app.run_exit_handlers)
 
 
+@drill()
 def fork_during_work(stage):
     """Greenlets live on in a forked child. They have no tenure there, and `threading` complains if one of them ends."""
-    app = stage.start()
+    app = stage.start_app()
     leads = []
-    app.call(app.member.while_leader, lambda lead: (leads.append(lead), lead.lost.wait()))
-    stage.expect("H6", 2, lambda: leads, "the job has not started")
+
+    def job(lead):
+        leads.append(lead)
+        lead.lost.wait()
+
+    app.call(app.member.while_leader, job)
+    stage.within("H6", 2, lambda: leads, "the job has not started")
 
     async def task():
         sleep(0.1)
@@ -162,6 +185,3 @@ def fork_during_work(stage):
             stage.run(0.3)
         kept = len(app.threads) - before
         app.require("H2", kept == (is_child and has_gevent), f"keeps {kept} threads with {is_child=}, {has_gevent=}")
-
-
-DRILLS = pace_a_query, read_without_a_copy, add_jobs, outlast_an_exit, fork_during_work

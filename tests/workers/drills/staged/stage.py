@@ -1,49 +1,33 @@
-"""A *scene* is a drill on a service of its own, so it may need any plan, and need not leave the service usable.
+"""A service for a single drill, which may therefore have any plan, and need not leave it usable.
 
-Nothing else happens there, so every delay, message and line in the log must have a cause. Unlike the drills in `bare/`,
-scenes are about what goes on between the processes of a member, so their workers have no threads.
+Nothing else happens there, so every delay, message and line in the log must have a cause.
 """
 
+import itertools
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from unittest.mock import patch
 
 from quorate.actors.client.deadline import Deadline
-from quorate.member.sharing import attachment, copies
-from quorate.member.sharing.copies import MAX_QUEUED_BYTES, MESSAGE_BYTES
 from quorate.raft.errors import QuorateError
-from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.machine import addressed
+from tests.support.drills import happens_within
 from tests.workers.audit import why_untrue
-from tests.workers.releases import First
+from tests.workers.drills.steps import add_command
 from tests.workers.user_log import UserLog
 
+KEY = "key"
 PIPE_S = 0.003  # for a few messages between two processes
 WRITE_S = 0.03
+PROMPT_S = 0.05  # for an app's write: twice the longest delays of its messages and syncs, and half a heartbeat interval
 REPORT_S = 0.1 + PIPE_S  # until the owner's next regular report has arrived
 
 
-def scene(scenes, promise, members=1, **plan):
-    """Return a decorator that lists a function of a `Stage`, as a function of a random source."""
-
-    def add(function, name=None):
-        def play(rng):
-            with Stage(promise, rng.fork(play.__name__), Plan(members, **{"machine": First} | plan)) as stage:
-                function(stage)
-                stage.require(not stage.warnings.lines, f"a member logs without a cause: {stage.warnings.lines}")
-
-        play.__name__ = name or function.__name__
-        scenes.append(play)
-
-    return add
-
-
 class Stage(Service):
-    """The service of a scene, with its steps and its checks."""
+    """The steps and checks of a drill. `promise` is for the checks that name none."""
 
     def __init__(self, promise, rng, plan):
         super().__init__(rng, plan)
@@ -52,12 +36,49 @@ class Stage(Service):
         self.buffer_bytes = 1 << 17
         self.pipe_us = 100
         self.warnings = UserLog(self)
-        self.change(copies, MESSAGE_BYTES=MESSAGE_BYTES)  # the surrounding run may have lowered these
-        self.change(attachment, MAX_QUEUED_BYTES=MAX_QUEUED_BYTES)
+        self._numbers = itertools.count()
 
     def change(self, target, **values):
-        """Replace attributes until the end of the scene."""
+        """Replace attributes until the end of the drill."""
         self.enter_context(patch.multiple(target, **values))
+
+    # Apps, which have threads
+
+    def create_app(self, site=None, start_timeout=10, **how):
+        """Return an app that has not started its member."""
+        site = site or self.site
+        self.run(0.002)  # editions are ordered by the millisecond
+        app = site.worker_type(site, is_bare=True, start_timeout=start_timeout, **how)
+        site.started.append(app)
+        return app
+
+    def start_app(self, site=None, **how):
+        app = self.create_app(site, **how)
+        app.call(app.open)
+        return app
+
+    def start_cluster(self):
+        """Return an owner with a session for each member: the leader first, and witnesses last."""
+        owners = [self.create_app(site) for site in self.deployed_sites]
+        self.join("H1", 10, *[app.spawn(app.member.start) for app in owners])
+        self.run(1)
+        for app in owners:
+            self.add(app)
+            app.call(app.member.incr, KEY)
+        return sorted(owners, key=lambda app: not app.member.is_leader)
+
+    def fork(self, parent):
+        child = parent.fork()
+        parent.site.started.append(child)
+        return child
+
+    def add(self, app):
+        app.call(app.member.propose, add_command(next(self._numbers)))
+
+    def join(self, promise, seconds, *threads):
+        self.within(promise, seconds, lambda: all(each.dead for each in threads), "a call has not returned")
+
+    # Workers, which have none
 
     def start(self, release=None, site=None, *, options=0, is_dev=False, has_roster=True, **how):
         """Start a worker, which stays if its member fails or closes. Release 0.3 has no roster."""
@@ -89,7 +110,7 @@ class Stage(Service):
         self.audit()
         return sorted((site.workers for site in self.deployed_sites), key=lambda pair: not pair[0].jobs.is_leader)
 
-    # Calls
+    # The calls of workers
 
     def begin(self, worker, function, *arguments):
         """Begin to run a coroutine function; return a list that will get its result or its error."""
@@ -112,8 +133,8 @@ class Stage(Service):
 
     def write(self, worker, times=1, *, command=None, at_most=WRITE_S):
         for _ in range(times):
-            add = addressed(f"scene-{self.scheduler.events}", First._typed.calls["add"].encode((), {}))
-            self.result(self.begin(worker, worker.calls.propose, command or add), at_most)
+            outcome = self.begin(worker, worker.calls.propose, command or add_command(self.scheduler.events))
+            self.result(outcome, at_most)
 
     def reading(self, worker, timeout_s=1):
         """Begin a local read of the number of commands."""
@@ -144,12 +165,17 @@ class Stage(Service):
         if not condition:
             raise InvariantError(self.promise, otherwise)
 
+    def within(self, promise, seconds, condition, otherwise):
+        """Like `expect`, but checks the condition after every event."""
+        if not happens_within(self, seconds, condition):
+            raise InvariantError(promise, f"after {seconds:g} s, {otherwise}")
+
     def until(self, what, condition, at_most, at_least=0):
-        """Run up to the event after which a condition holds, and require that this takes so many seconds."""
+        """Run up to the event after which a condition holds, and require that this takes a time within these bounds."""
         began_s = self.now_s()
-        has_come = condition() or self.scheduler.run_until(self.scheduler.now_us + int(at_most * 1e6), condition)
-        self.require(has_come, f"{what} takes more than {at_most:g} s")
-        self.require(self.now_s() - began_s >= at_least, f"{what} comes after only {self.now_s() - began_s:.3f} s")
+        self.within(self.promise, at_most, condition, f"{what} is overdue")
+        took_s = self.now_s() - began_s
+        self.require(took_s >= at_least, f"{what} comes after only {took_s:.3f} s")
 
     def never(self, what, condition, seconds):
         self.require(not self.scheduler.run_until(self.scheduler.now_us + int(seconds * 1e6), condition), what)
@@ -178,10 +204,22 @@ class Stage(Service):
         self.expect(self.promise, partial(why_untrue, self), 5)
 
 
+def failing(app, promise, kind, words, call, *arguments, **keywords):
+    """Return a new thread, whose call must raise this kind of error with these words."""
+
+    def fail():
+        with app.raising(promise, kind, words):
+            call(*arguments, **keywords)
+
+    return app.spawn(fail)
+
+
 def flow_of(worker):
     return worker.process.attachment.pipe.flow
 
 
 async def _read(process, timeout_s):
     replica = await process.find_replica(Deadline(timeout_s))
-    return await process.read_at_owner(None, Deadline(timeout_s)) if replica is None else len(replica.machine.commands)
+    if replica is None:
+        return await process.read_at_owner(None, Deadline(timeout_s))
+    return len(replica.machine.commands)

@@ -1,14 +1,13 @@
-"""Drills for the copies of the state in attached processes (H9). See `apps.py`."""
+"""Drills for the copies of the state in attached processes (H9)."""
 
 from functools import partial
 from unittest.mock import patch
 
 from quorate.member.sharing import copies
-from tests.workers import drills
-from tests.workers.drills import add, attached, pick, until_copied
+from tests.workers.drills.steps import add_command, attached, in_run_drill, pick, until_copied
 
 DRILLS = []
-drill = partial(drills.drill, drills=DRILLS)
+drill = partial(in_run_drill, DRILLS)
 
 
 def _served(app):
@@ -23,7 +22,7 @@ def corrupt_a_copy(apps, site):
     until_copied(site)
     with apps.log.expecting("H9", "has diverged"):
         app.process.attachment.copy.machine.inner.count += 100
-        add(site.holder)
+        site.holder.call(site.holder.member.propose, add_command(site.service.scheduler.events))
         site.service.run(1)
     _check_has_no_copy(app)
     old = site.holder
@@ -66,7 +65,10 @@ def fail_a_snapshot(apps, site):
         raise OSError("bad sector")
 
     snapshot = site.host.node.snapshots.newest
-    answer = pick(site, [(MemoryError(), None), *[(None, (snapshot, damaged()))] * bool(snapshot)])
+    answers = [(MemoryError(), None)]
+    if snapshot:
+        answers.append((None, (snapshot, damaged())))
+    answer = pick(site, answers)
     with (
         patch.object(site.runtime.node, "request_snapshot", lambda _, reply: reply(*answer)),
         apps.log.expecting("H9", "cannot be saved"),
