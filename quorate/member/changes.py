@@ -23,6 +23,7 @@ from quorate.actors.runtime.gevent_actor import describe
 from quorate.raft.errors import ReadFailed, UsageError
 
 from .errors import MemberClosed, MemberFailed
+from .local import OwnersState
 
 if TYPE_CHECKING:
     from .local import LocalQuery, Replica
@@ -114,7 +115,6 @@ class Follower:
         self._signal = signal
         self._seen: int | None = None  # the version of the state that the query last ran on
         self._pause_s = 0.0
-        self._took_s = 0.0  # the duration of the query's last run
         self._answer: object = UNCHANGED  # the last one, still encoded, so the callback cannot have changed it
         self._problem = ""  # the query's last error, which is logged only once
 
@@ -160,9 +160,9 @@ class Follower:
             return self._subscription.query.answer(node, request)
         finally:
             took_s = time.monotonic() - began_s
-            cost_s = min(took_s, self._took_s)  # a single slow run may only have waited, as for a new owner
-            self._took_s = took_s
-            self._pause_s = min(max(PAUSE_RATIO * cost_s, MIN_PAUSE_S), MAX_PAUSE_S)
+            # A query that asks the owner may only have waited for a takeover.
+            longest_s = RETRY_S if isinstance(node, OwnersState) else MAX_PAUSE_S
+            self._pause_s = min(max(PAUSE_RATIO * took_s, MIN_PAUSE_S), longest_s)
 
 
 class Changes:

@@ -71,7 +71,7 @@ class LocalState:
         if replica is None:
             replica = _in_background(process.find_replica)
         if replica is None:
-            replica = _OwnersState(process)
+            replica = OwnersState(process)
         return replica
 
     def recent_store(self, max_staleness_s: float) -> Callable[[bytes], bytes | None] | None:
@@ -94,7 +94,7 @@ class LocalState:
         return lambda key: replica.state_lock.read(_stored_value, replica, kv_commands.get(key))
 
 
-class _OwnersState:
+class OwnersState:
     """Stands in for the node in an attached process that has no copy: each query asks the owner."""
 
     def __init__(self, process: Process) -> None:

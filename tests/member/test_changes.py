@@ -86,7 +86,7 @@ def test_write_that_leaves_the_answer_unchanged_causes_no_call(start, hooks):
     assert seen == [0]
 
 
-def test_query_that_is_slow_twice_in_a_row_pauses_in_proportion(start, hooks, monkeypatch):
+def test_expensive_query_pauses_in_proportion(start, hooks, monkeypatch):
     (member,) = start(1, Ledger)
     monkeypatch.setattr(changes, "PAUSE_RATIO", 1000 * T)
     monkeypatch.setattr(changes, "MAX_PAUSE_S", 10 * T)
@@ -97,11 +97,9 @@ def test_query_that_is_slow_twice_in_a_row_pauses_in_proportion(start, hooks, mo
 
     for _ in range(20):
         member.calls.move(1, timeout=T)
-    until(lambda: CALLS["query"] > 1)
-    member.calls.move(1, timeout=T)
     wait_for_turns(member, 3)
 
-    assert CALLS["query"] == 2
+    assert CALLS["query"] == 1
 
 
 @pytest.mark.contract("H5")

@@ -12,6 +12,7 @@ from quorate.raft.errors import ReadFailed
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from tests.workers.drills.staged.drill import app_drill
 from tests.workers.drills.staged.stage import KEY, PROMPT_S
+from tests.workers.drills.steps import stalled
 from tests.workers.threads import sleep
 
 DRILLS = []
@@ -57,8 +58,8 @@ def pace_a_query(stage):
     check_heard(0.001)
     stage.run(0.5)
     app.require("H5", len(runs_s) == 1, "runs a query without a change")
-    app.require("H5", change(0.2, 0) < 0.2 + PROMPT_S, "pauses after a single slow query")
-    app.require("H5", change(0.2, 0.2, 0) > 0.8, "keeps the state busy with a slow query")
+    app.require("H5", change(0, 0) < PROMPT_S, "pauses after a quick query")
+    app.require("H5", change(0.2, 0) > 0.8, "keeps the state busy with a slow query")
     with stage.warnings.expecting("H5", "KeyError", 2, 2):
         change(KeyError(), KeyError(), 0, KeyError())
     for error, lines in ((ReadFailed("busy"), 1), (MemberFailed("n1", "busy"), 0)):
@@ -66,12 +67,29 @@ def pace_a_query(stage):
             change(error)
         with app.within("H5", 1.5, "a retry of its query", at_least=0.5):
             check_heard(1.5)
-    change(0.4, 0.4)
+    change(0.4)
     check_heard(0.5)
     runs = len(runs_s)
     with app.within("H1", 1, "a close during the pause of a query"):
         app.call(app.close_member)
     app.require("H5", len(runs_s) == runs, "runs a query during its close")
+
+
+@drill()
+def keep_a_query_waiting(stage):
+    """A query that has waited for the owner is not expensive, so the next change arrives soon."""
+    owner = stage.start_app()
+    app = stage.start_app()
+    app.call(app.member.incr, KEY)
+    query = app.member.local_store.get
+    heard = []
+    with patch.object(query.state, "node", partial(local.OwnersState, app.process)):
+        with stalled(owner):
+            app.call(app.member.on_change(query, KEY), heard.append)
+            stage.run(0.8)
+        stage.within("H5", 1.5, lambda: heard, "the callback has not heard of the first value")
+    app.call(app.member.incr, KEY)
+    stage.within("H5", 1.5, lambda: heard[-1] == b"2", "the callback has not heard of the next change")
 
 
 @drill()
