@@ -137,7 +137,7 @@ class Status:
         self.restoring = None if restoring is None else (restoring.taken_bytes, restoring.size_bytes)
         self.configuration = node.configuration
         self.learner = node.id in node.configuration.learners
-        self.witness = node.id in node.configuration.witnesses
+        self.witness = node.identity.is_witness or node.id in node.configuration.witnesses
         self.witness_mode: "str | None" = None
         if leading is not None and node.configuration.witnesses:
             self.witness_mode = DEGRADED if leading.witness_mode.degraded else NORMAL

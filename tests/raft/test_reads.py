@@ -443,6 +443,7 @@ def test_a_witness_serves_no_read_while_it_joins():
 
     with pytest.raises(ReadFailed, match="a witness has no state machine"):
         node.read(0)
+    assert node.status().witness
 
 
 # Whole clusters

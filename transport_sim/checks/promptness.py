@@ -91,12 +91,12 @@ class Promptness:
             return
         if host.is_witness:
             return  # it gets entries only on demand (M8)
-        log = leader.node.log
-        if not leader.node.configuration.votes(host.id) and log.term_at(before.offered[1]) != leader.node.term:
-            return  # a learner waits for the first commit of the term (E4)
+        last, commit = before.offered
+        if not leader.node.configuration.votes(host.id) and leader.node.log.term_at(commit) != leader.node.term:
+            last = commit  # a learner gets no more until the first commit of the term (E4)
         silent_us = sample.since_us - max(before.since_us, replicated_us)
         delay_us = leader.lasts_us(leader.node.config.commit_delay_ms)
-        lacks = zip(("entry", "the commit of entry"), before.held, before.offered, (0, delay_us), strict=True)
+        lacks = zip(("entry", "the commit of entry"), before.held, (last, commit), (0, delay_us), strict=True)
         for what, held, offered, allowed_us in lacks:
             if held < offered and silent_us > allowed_us + REACTION_US:
                 raise InvariantError(

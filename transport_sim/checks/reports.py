@@ -167,7 +167,8 @@ class Reports:
         leads = status.role == "leader"
         shown = status.learner, status.witness, bool(status.witness_mode), [peer.id for peer in status.followers]
         followers = [id for id in members.members if leads and id != node.id]
-        due = node.id in members.learners, node.id in members.witnesses, leads and bool(members.witnesses), followers
+        is_witness = self._host.is_witness or node.id in members.witnesses
+        due = node.id in members.learners, is_witness, leads and bool(members.witnesses), followers
         self._require(shown == due, "O1", "has a status that contradicts its configuration: {}", status)
         if node.identity.removal.was_notified:
             self.milestones.expect(events.Removed)
