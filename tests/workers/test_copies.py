@@ -5,7 +5,7 @@ from unittest.mock import patch
 import pytest
 
 from quorate.actors.client.deadline import Deadline
-from quorate.member.sharing import copies
+from quorate.member.sharing import attachment, copies
 from quorate.raft.driver.idle_snapshots import IdleSnapshots
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 from tests.workers.releases import First
@@ -106,4 +106,20 @@ def test_end_of_an_earlier_restore_does_not_cut_the_next_snapshot_off(site, monk
 
     reader.process.attachment._follow_afresh(0)
 
+    until_copied([reader])
+
+
+def test_slow_restore_holds_few_chunks_and_delays_no_call(site, monkeypatch):
+    monkeypatch.setattr(copies, "MESSAGE_BYTES", 200)
+    monkeypatch.setattr(attachment, "MAX_QUEUED_BYTES", 1000)
+    monkeypatch.setattr(attachment, "REST_S", 5.0)
+    write(site, bytes(30_000))
+    [reader] = start_readers(site, 1)
+    site.service.run(2)
+
+    assert result(reader, reader.calls.propose(b"y"), 1) == 3
+    assert 1000 < reader.process.attachment._download.queued_bytes < 5000
+
+    monkeypatch.setattr(attachment, "REST_S", 0.001)
+    site.service.run(5)
     until_copied([reader])

@@ -69,3 +69,19 @@ def test_error_in_the_launch_of_an_outdated_worker_fails_the_run(error):
 
         with pytest.raises(type(error), match="planted"):
             service.run(5)
+
+
+@pytest.mark.contract("H11")
+def test_older_shell_that_is_refused_during_a_restart_attaches_again():
+    with scripted(1, machine=Breaking) as service:
+        site = service.sites["n1"]
+        server, shell = start(site, Breaking), start(site, First)
+        until_ready(service)
+        result(server, server.calls.propose(b"x"))
+
+        server.close()
+        service.expect("T4", lambda: shell.process.failure is None and "the older class has not been refused")
+        start(site, Breaking)
+        until_ready(service)
+
+        assert result(shell, shell.calls.propose(b"y")) == 2

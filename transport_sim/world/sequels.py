@@ -87,6 +87,7 @@ def fail_twice(copy: ClosedCopy) -> None:
         assert header is not None
         rest = copy.read(name)[header.previous_end :]
         copy.require(not any(rest), "D1", f"leaves data after the end of {name}, which earlier releases reject")
+        copy.require(header.base >= copy.intact.base, "D1", f"forgets a compaction in the header of {following[0]}")
 
 
 def tear_a_vote(copy: ClosedCopy) -> None:

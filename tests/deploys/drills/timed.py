@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 from quorate import MemberFailed
 from quorate.actors.errors import SchemaDiffers
+from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk
 from quorate.raft.messages import TimeoutNow
@@ -94,7 +95,9 @@ class TimedDrills(Drill):
 
     def _deploy_certain(self, site, release):
         self._deploy(site, release)
-        self._run(3, lambda: not status_of(site)["provisional"])
+        # After an earlier drill's slow snapshots, the leader would log no routine seals.
+        with patch.object(SnapshotScheduler, "is_short", lambda _: True):
+            self._within(SOON, "confirming the state of a canary", lambda: not status_of(site)["provisional"])
         return release
 
     def _depose(self, holder, heir):
@@ -132,11 +135,8 @@ class Handovers(TimedDrills):
     def _elect_canary(self, leader, canary, other):
         """It hands the leadership back, even while it fetches. If that keeps failing, its own code takes over."""
         release = self._deploy(canary, self._edited("refactoring", "new query"))
-        worker = canary.holder
         with self._losing(StateChunk, leader, other):
-            self._call("tip")
-            worker.loop.spawn(lambda: self._read(worker, release.queries[-1]))
-            self._run(PROMPT, lambda: canary.host.replay.is_replacing)
+            self._cause_fetch(canary, release.queries[-1])
             self._outcome(leader.host.transfer, canary.host.id)
             self._within(2 * PROMPT, "handing back", lambda: leader.host.node.leading or other.host.node.leading)
         with self._losing(TimeoutNow, canary):
@@ -145,6 +145,15 @@ class Handovers(TimedDrills):
             self._within(3, "taking over from holders that cannot lead", self._is_in_force(release))
             self._never(1, "the code switches back to replicas that cannot lead", self._is_in_force(self._current))
         return self._current
+
+    def _cause_fetch(self, canary, query):
+        worker = canary.holder
+        for _ in range(3):  # a routine seal may confirm the state first, but only once a second
+            self._call("tip")
+            worker.loop.spawn(lambda: self._read(worker, query))
+            if self._run(PROMPT, lambda: canary.host.replay.is_replacing):
+                return
+        raise InvariantError("T5", "a canary fetches no state for a query that only it can answer")
 
     def _silence_source(self, leader, canary, other):
         """A replica whose result differs turns to the next source."""

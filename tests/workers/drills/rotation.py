@@ -5,10 +5,12 @@ new, idle service.
 """
 
 from tests.workers.drills.in_run import copies, lifecycle, owners, ticks
-from tests.workers.drills.staged import callbacks, copying, reports, routes, starts, succession
+from tests.workers.drills.staged import callbacks, copying, limits, reports, routes, starts, succession
 
 IN_RUN = [step for subject in (lifecycle, owners, copies, ticks) for step in subject.DRILLS]
-STAGED = [drill for subject in (starts, callbacks, routes, succession, reports, copying) for drill in subject.DRILLS]
+STAGED = [
+    drill for subject in (starts, callbacks, routes, succession, reports, copying, limits) for drill in subject.DRILLS
+]
 GROUPS = 5
 
 

@@ -1,4 +1,4 @@
-"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L2, L3, M4, M5, M10, M17, R5)."""
+"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L2-L4, M4, M5, M10, M17, R5)."""
 
 from dataclasses import replace
 
@@ -6,7 +6,7 @@ from quorate.raft.changes import LEARNER, REMOVED, VOTER
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, Read
 from quorate.raft.errors import MemberTooOld, NotCaughtUp, ReadFailed, SilentVoters, TransferFailed, TransferRefused
 from quorate.raft.events.observer import Removed, TransferBegun
-from quorate.raft.messages import Append, Message, PreVoteRequest, TimeoutNow
+from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho, Message, PreVoteRequest, TimeoutNow
 
 from .drill import HEARTBEAT_MS, PROMPT_MS, START_MS, TIMEOUT_MS, Call, Drill
 from .server import Server
@@ -16,6 +16,8 @@ NOTICED_MS = TIMEOUT_MS + HEARTBEAT_MS + PROMPT_MS  # a leader looks at its time
 
 def stalled_voter(drill: Drill) -> None:
     """A voter that answers heartbeats but stores nothing does not count towards a new majority until it recovers."""
+    _bind_during_roll_call(drill)
+    _pause_roll_call(drill)
     drill.start()
     victim, other = drill.rng.shuffle(drill.followers)
     _stall(drill, victim, NOTICED_MS)
@@ -24,6 +26,38 @@ def stalled_voter(drill: Drill) -> None:
     drill.require(vars(change.error)["member"] == victim.host.id, "M17", f"{change.error!r} blames a healthy voter")
     drill.start()
     drill.succeeded([drill.change(other, REMOVED)], "M17", "a change after the disk has recovered")
+
+
+def _bind_during_roll_call(drill: Drill) -> None:
+    """A voter first starts while a change waits for it. That change must not undo the binding of its disk."""
+    late, *founders = drill.rng.shuffle(drill.servers)
+    for server in founders:
+        server.host.start()
+    drill.expect(lambda: drill.cluster.leader() is not None, "M12", "a bootstrap without one voter", START_MS)
+    drill.run(NOTICED_MS)
+    (follower,) = (server for server in drill.followers if server is not late)
+    demotion = drill.change(follower, LEARNER)
+    drill.run(PROMPT_MS)
+    late.host.start()
+    drill.succeeded([demotion], "M17", "a change that needs a late voter", NOTICED_MS)
+    bound = drill.leader.host.node.log.configurations.at(demotion.result).incarnations
+    drill.require(late.host.id in bound, "M6", "a change forgets the disk of a voter")
+    drill.start()
+    drill.succeeded([drill.change(follower, VOTER)], "M4", "a promotion", NOTICED_MS)
+
+
+def _pause_roll_call(drill: Drill) -> None:
+    """A leader that reads a voter's response only after the deadline of a change asks again."""
+    needed, follower = drill.rng.shuffle(drill.followers)
+    leader = drill.leader.host
+    network = drill.cluster.network
+    hold = network.hold([(needed.host.id, leader.id)], (HeartbeatEcho,))
+    demotion = drill.change(follower, LEARNER)
+    drill.run(TIMEOUT_MS - PROMPT_MS)
+    leader.pause(1000 * 2 * PROMPT_MS)
+    network.release(hold)
+    drill.succeeded([demotion], "M17", "a change across a pause of the leader", NOTICED_MS)
+    drill.succeeded([drill.change(follower, VOTER)], "M4", "a promotion", NOTICED_MS)
 
 
 def outdated_newcomer(drill: Drill) -> None:
@@ -120,6 +154,28 @@ def lagging_leader(drill: Drill) -> None:
     drill.require(not read.is_answered, "L2", "a read is served after its lease has ended")
     drill.cluster.network.heal()
     drill.succeeded([read], "L1", "a read that has outlasted its lease", HEARTBEAT_MS + PROMPT_MS)
+
+
+def quiescent_leader(drill: Drill) -> None:
+    """An idle leader falls silent. A transfer wakes it, so that it repeats an order that was lost."""
+    drill.start()
+    leader = drill.leader
+    drill.refused([_transfer(drill, leader)], TransferRefused, "L3", "a transfer to the leader itself")
+    drill.run(2 * TIMEOUT_MS)
+    pause_ms = drill.config.quiescent_timeouts * TIMEOUT_MS
+    leader.sent.clear()
+    drill.expect(lambda: bool(leader.sent_of(Heartbeat)), "L4", "a quiescent leader's heartbeat", pause_ms + PROMPT_MS)
+    drill.run(PROMPT_MS)
+    leader.sent.clear()
+    drill.run(pause_ms // 2)
+    drill.require(not leader.sent, "L4", "an idle leader does not become quiescent")
+
+    target = drill.rng.pick(drill.followers)
+    drill.isolate(target)
+    transfer = _transfer(drill, target)
+    drill.run(PROMPT_MS)
+    drill.cluster.network.heal()
+    drill.succeeded([transfer], "L4", "a transfer from a quiescent leader", HEARTBEAT_MS + PROMPT_MS)
 
 
 def slow_favourite(drill: Drill) -> None:

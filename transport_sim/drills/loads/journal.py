@@ -1,4 +1,4 @@
-"""The typed machine of the drills, in two releases."""
+"""The typed machine of the drills, in three releases."""
 
 from quorate.typed import Machine, command, query
 
@@ -28,6 +28,16 @@ class Revised(Journal):
     @query
     def size(self) -> int:
         return self.lines
+
+
+class Titled(Journal):
+    """Has a field that the other releases lack. It stays empty, so a rollback loses nothing."""
+
+    title: str
+
+    @command
+    def write(self) -> None:
+        self.lines += 1 + len(self.title)
 
 
 def encoded(method: str) -> bytes:

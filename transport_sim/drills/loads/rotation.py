@@ -11,7 +11,7 @@ from quorate.transport_sim.world.rng import RandomSource
 
 from . import amnesia, compaction, downloads, fitness, mistakes, overload, requests, sharing, stops
 from .drill import TIMEOUT_MS, Drill
-from .journal import Journal, Revised
+from .journal import Journal, Revised, Titled
 
 PERIOD = 40  # the seeds beyond the list have no drill
 MIN_SECONDS = 5  # nor has a shorter run, which is meant to be quick
@@ -44,7 +44,7 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "comparisons and set thresholds": (partial(compaction.compared_state, is_shared=False), _COMPARED | _EXPLICIT),
     "an idle machine": (stops.idle_machine, _TYPED),
     "clean stops": (stops.clean_stops, _TYPED | {"nodes": 3, "commit_delay_ms": 200, "max_append_entries": 2}),
-    "another release": (stops.other_release, {"nodes": 3, "machine": [Journal, Revised]}),
+    "another release": (stops.other_release, {"nodes": 3, "machine": [Journal, Revised, Titled]}),
     "other machines": (partial(mistakes.other_machines, name="Ledger"), {"snapshot_entries": 1}),
     "other machines than the store": (partial(mistakes.other_machines, name="KeyValue"), {}),
     "levels of events": (mistakes.other_levels, {}),
@@ -64,6 +64,7 @@ DRILLS: dict[str, tuple[Callable[[Drill], None], dict[str, Any]]] = {
     "failing snapshots": (compaction.failing_snapshots, {"snapshot_bytes": 4000} | _AMORTIZED),
     "a departing leader": (fitness.departing_leader, {"nodes": 2}),
     "a lagging leader": (fitness.lagging_leader, {"nodes": 3, "lease_promise_ms": TIMEOUT_MS // 3}),
+    "a quiescent leader": (fitness.quiescent_leader, {"nodes": 3, "quiescent_timeouts": 4}),
 }
 """The function of each drill, and the arguments of its `Drill`."""
 

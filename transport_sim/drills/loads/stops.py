@@ -8,11 +8,11 @@ from quorate.raft.driver.requests import LINEARIZABLE, Backup, Read
 from quorate.raft.errors import NotLeader, ReadFailed
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.members.state_transfer import StateChunk
-from quorate.raft.messages import Append, AppendAccepted
+from quorate.raft.messages import Append, AppendAccepted, TimeoutNow
 from quorate.transport_sim.world.machine import Query
 
 from .drill import HEARTBEAT_MS, PROMPT_MS, TIMEOUT_MS, Call, Drill
-from .journal import Revised, encoded
+from .journal import Journal, Revised, Titled, encoded
 from .server import Server
 
 # The figures of the contract.
@@ -174,3 +174,28 @@ def other_release(drill: Drill) -> None:
         drill.refused(calls, ReadFailed, "T5", "a query whose state does not arrive")
         network.release(hold)
         drill.run(2 * TIMEOUT_MS if host.actor else 0)
+    _roll_back_leader(drill, server)
+
+
+def _roll_back_leader(drill: Drill, server: Server) -> None:
+    """A leader that lacks a field in force cannot hand over. It keeps its term while it fetches a snapshot."""
+    for each in server, *(each for each in drill.servers if each is not server):
+        _deploy(drill, each, Titled)
+    drill.write()
+    _deploy(drill, server, Journal)
+    host = server.host
+    drill.cluster.network.filter = lambda sender, receiver, message: (
+        sender != host.id or type(message) is not TimeoutNow
+    )
+    _transfer(drill, server)
+    term = host.node.term
+    drill.expect(host.node.may_propose, "T5", "a switch to the leader's code", FETCH_MS)
+    drill.require(host.node.term == term, "T5", "fetching a snapshot for its disk costs a leader its term")
+
+
+def _deploy(drill: Drill, server: Server, release: type[Journal]) -> None:
+    if server.host.actor is not None:
+        server.host.crash(loses_power=False)
+    server.host.release = release
+    drill.start()
+    drill.run(2 * TIMEOUT_MS)  # for a switch, if one is due

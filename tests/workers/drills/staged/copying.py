@@ -6,8 +6,10 @@ from unittest.mock import Mock, patch
 
 from quorate import command
 from quorate.member.sharing import attachment, copies
+from quorate.raft.driver.idle_snapshots import IdleSnapshots
 from quorate.raft.errors import ReadFailed
 from quorate.raft.machines import state_digest
+from quorate.raft.machines.state_digest import StateDigest
 from quorate.transport_sim.service.environment import Plan
 from tests.workers.drills.staged.drill import worker_drill
 from tests.workers.drills.staged.stage import PIPE_S, REPORT_S, flow_of
@@ -62,6 +64,12 @@ def _reader(stage, thread_s=0, **how):
 def _slowly(worker):
     """Return a context in which the work on a copy rests at every opportunity."""
     return patch.multiple(worker.process.launcher.slicer, _is_late=lambda _: True, rest_ms=lambda: 1000 * REST_S)
+
+
+def _await_digest(stage):
+    digest = stage.site.host.sessions.state
+    index = stage.site.holder.process.node.applied_index
+    stage.until("a comparison", lambda: stage.warnings.lines or (digest.index >= index and digest.value), 1)
 
 
 @drill("H9")
@@ -150,9 +158,7 @@ def diverge_silently(stage):
     stage.copied(corrupt).machine.inner.count += 1
     with _slowly(sound):
         stage.write(owner, command=b"has no result")
-        digest = stage.site.host.sessions.state
-        index = owner.process.node.applied_index
-        stage.until("a comparison", lambda: stage.warnings.lines or (digest.index >= index and digest.value), 1)
+        _await_digest(stage)
         stage.until("the report of a divergence", lambda: stage.warnings.lines, REPORT_S + REST_S)
         stage.run(REPORT_S)
     stage.logged("has diverged")
@@ -270,3 +276,25 @@ def copy_a_provisional_state(stage):
     stage.run(2 * REPORT_S)
     for reader in readers:
         stage.copied(reader)
+
+
+@drill("H9", compare_ms=800)
+def diverge_during_a_takeover(stage):
+    """A slow copy is compared with the digest of the previous owner, although the next one fails to compute any."""
+    owner, heir = stage.ready(stage.start(), stage.start())
+    corrupt = _reader(stage)
+    copy = stage.copied(corrupt)
+    copy.machine.inner.count += 1
+    stage.change(IdleSnapshots, is_enabled=False)  # so that the heir replays the comparison
+    with _slowly(corrupt), patch.object(copy._sessions.state, "advance", lambda: False):
+        stage.write(owner, command=b"has no result")
+        _await_digest(stage)
+        stage.run(REPORT_S + 2 * REST_S)
+        with patch.multiple(StateDigest, advance=StateDigest.cancel, suspect=Mock()):
+            with stalled(corrupt):
+                owner.kill()
+                stage.run(REPORT_S)
+            stage.ready(heir, corrupt)
+            stage.run(REPORT_S)
+    stage.until("the report of a divergence", lambda: stage.warnings.lines, REST_S + PIPE_S)
+    stage.logged("has diverged")

@@ -177,7 +177,6 @@ def take_over_in_isolation(stage):
     stage.network.heal()
     stage.ready(other)
     stage.read(other, PIPE_S)
-    stage.warnings.lines.clear()
 
 
 @drill("H1", members=2)

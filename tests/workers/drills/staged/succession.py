@@ -10,7 +10,7 @@ from quorate.member.sharing import delays
 from quorate.raft.errors import UsageError
 from quorate.runtime.options import AUTO
 from quorate.transport_zmq.errors import CannotListen
-from quorate.typed.errors import NeedsVersion
+from quorate.typed.errors import NeedsVersion, UnknownCommand
 from tests.workers.drills.staged.drill import worker_drill
 from tests.workers.drills.staged.stage import PIPE_S, REPORT_S
 from tests.workers.drills.steps import HELD_UP, stalled
@@ -109,8 +109,8 @@ def hold_a_deploy_up(stage):
     stage.exchanged(new, calls=2, follow=0)
 
     closing, guest, second = stage.ready(stage.start(Third), stage.start(Third, is_guest=True), stage.start(Third))
-    refusal = ask(guest, 5)
-    stage.until("a guest's refusal", lambda: refusal, PIPE_S)
+    with stage.raising(UnknownCommand, "is_even"):
+        NEW_QUERY.answer(stage.result(ask(guest, 5), PIPE_S))
     outcome = ask(closing, 5)
     stage.run(PIPE_S)
     closing.close()
