@@ -1,5 +1,7 @@
 """Drills in which disks forget more than the contract assumes. Members must limit the harm (contract D6, M12, M21)."""
 
+from typing import Any, cast
+
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.driver.requests import LEASE, ChangeMembership, Read
 from quorate.raft.errors import CommittedEntryConflict
@@ -94,7 +96,7 @@ def _start(drill: Drill) -> None:
     cluster = drill.cluster
     if Exemption.AMNESIA.covers():
         cluster.forget_history(cluster.report_failure)
-        cluster.audit = cluster.world.audit
+        cluster.audit = cast("Any", cluster.world.audit)
         cluster.world.has_clients = True
     cluster.start()
     first_timeout_ms = 2 * TIMEOUT_MS + PROMPT_MS  # if all members answer, nothing delays the first election
