@@ -52,6 +52,7 @@ def saving(
             operations.append((SYNC, SAVED_PART))
             unsynced_bytes = 0
         yield operations
+    yield store.complete_snapshot()
     yield store.finish_snapshot()
     tell(SnapshotSaved(snapshot))
 

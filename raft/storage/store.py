@@ -267,6 +267,14 @@ class Store:
         assert self._saving is not None, "no snapshot is being saved"
         return self._saving.add(data)
 
+    def complete_snapshot(self) -> "Operations":
+        """Return the last operations of the current snapshot that need space.
+
+        A caller that waits for space must perform them before `finish_snapshot`, which counts the snapshot as stored.
+        """
+        assert self._saving is not None, "no snapshot is being saved"
+        return self._saving.complete()
+
     def drop_snapshot(self) -> "Operations":
         """Return the operations that delete the current snapshot, because its content could not be read."""
         self._saving = None

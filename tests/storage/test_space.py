@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorate.actors.storage.transfers import saving
 from quorate.raft.entries import COMMAND, NOOP, Entry
 from quorate.raft.membership import Configuration
 from quorate.raft.ready import Write
@@ -172,6 +173,21 @@ def test_reserved_space_survives_a_restart():
     member.fill()
     member.open()
     assert (member.store.is_short, member.store.room_bytes) == (False, room)
+
+
+def test_snapshot_that_waits_for_space_does_not_count_as_stored():
+    member = Member()
+    member.append(b"x")
+    snapshot = Snapshot(1, 1, 0, Configuration(("a",)))
+    steps = saving(member.store, snapshot, [b"state"], lambda saved: None)
+    perform(member.disk, next(steps))
+    perform(member.disk, next(steps))
+    member.fill()
+
+    with pytest.raises(OSError, match="no space"):
+        perform(member.disk, next(steps))
+
+    assert member.store.find_snapshot(snapshot) is None
 
 
 def test_ballast_file_reserves_space_for_a_snapshot_as_large_as_the_last():

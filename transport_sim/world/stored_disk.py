@@ -192,7 +192,8 @@ class StoredDisk(ByteDisk):
         def go_on() -> None:
             operations = next(steps, None)
             if operations is not None:
-                self._keep_trying(operations, go_on, saved)
+                is_last = any(operation[0] == RENAME for operation in operations)
+                self._keep_trying(operations, go_on, saved if is_last else None)
 
         steps = transfers.saving(self.opened, snapshot, noted(), self._tell)
         go_on()
