@@ -34,9 +34,12 @@ class ElectionRules:
         self._is_rejected = False  # whether a voter has rejected that
         self._requests_ms: list[int] = []  # when its vote requests were sent
         self._rival_term = 0  # the highest for which the node may have granted a pre-vote
+        self._yields_until_ms = 0  # the longest that it may wait for a rival's votes to be stored
         self._pre_votes: defaultdict[tuple[str, int], list[tuple[str, str] | None]] = defaultdict(list)
         self._silent = set(node.configuration.members) - {node.id}  # these two matter only before bootstrap
         self._refusing: set[str] = set()
+        self._probe: int | None = None  # the campaign number with which it asks whether a cluster exists
+        self._consents = dict.fromkeys(self._silent, False)  # each peer's last answer to that
 
     def bootstrapped(self) -> None:
         """From now on, the node asks the other initial members whether a cluster exists (M12)."""
@@ -44,6 +47,7 @@ class ElectionRules:
         self._started_ms = node.now
         self._silent = set(node.configuration.members) - {node.id}
         self._refusing.clear()
+        self._consents = dict.fromkeys(self._silent, False)
 
     # Contact with the leader
 
@@ -52,6 +56,8 @@ class ElectionRules:
         self._require(type(role) is Follower and role.leader == message.sender, "E7", "does not follow its leader")
         self._heard_ms, self.sticky_ms = now, now + self._timeout_ms
         self._require(role.hears_leader(self.sticky_ms - 1), "E6", "would help to depose a leader that it hears")
+        if self._step.owed:  # it takes back the pre-votes that wait for the disk
+            self._step.owed = {key: why for key, why in self._step.owed.items() if key[1] is not wire.PreVoteReply}
         self._check_timer_restarted()
 
     def on_heartbeat(self, message: wire.Heartbeat) -> None:
@@ -59,6 +65,10 @@ class ElectionRules:
         self._promised_ms = node.now + node.config.lease_promise_ms
         self._require(self._step.kept_log(), "R2", "changes its log or its commit index without an append")
         self._step.owed[message.sender, wire.HeartbeatEcho] = "E11"
+        if node.snapshots.restoring is not None:
+            self._step.owed[message.sender, wire.SnapshotReceived] = "N7"
+        if node.role.deadline is None:
+            self._require(not node.identity.cluster, "M13", "would never ask whether it has been removed")
         if (message.term, message.round) > self._round:
             self._round = (message.term, message.round)
             if message.pause_ms:
@@ -96,6 +106,14 @@ class ElectionRules:
         is_fresh = self._timeout_ms + quiet_ms <= left_ms <= 5 * self._timeout_ms + self._max_quiet_ms
         self._require(is_fresh, "E7", "must restart its election timer, but it expires in {} ms", left_ms)
 
+    def _check_deference(self, drawn_ms: int) -> None:
+        """Check that a new election timeout lets the voters go first that have a higher priority, or free space."""
+        node, members = self._node, self._node.configuration
+        ahead = sum(members.priority(id) > members.priority(node.id) for id in members.voters)
+        least_ms = self._timeout_ms * (2 if node.disk_space.is_full else 1)
+        least_ms += self._timeout_ms * ahead // len(members.voters)
+        self._require(0 <= drawn_ms - least_ms < self._timeout_ms, "E12", "draws a timeout of {} ms", drawn_ms)
+
     # Voting
 
     def _objection(self, is_sticky: bool = True) -> tuple[str, str] | None:
@@ -128,6 +146,8 @@ class ElectionRules:
         term, index = step.log_end
         ranks_by_term = node.log.is_up_to_date(index - 1, term + 1) and not node.log.is_up_to_date(index + 1, term - 1)
         self._require(ranks_by_term, "S4", "would prefer a longer log to one with a later term")
+        if step.vote not in (None, node.id, message.sender) and not node.outbox.hard_state_is_durable:
+            return  # it must stay silent, so that the election in progress can finish
         objection = self._objection()
         if message.term <= step.term or (message.last_term, message.last_index) < step.log_end:
             objection = "E3", "to a candidate whose term or log is behind its own"
@@ -135,14 +155,35 @@ class ElectionRules:
         objections.append(objection)
         if not self._is_free():
             objections.append(objection or ("E6", "while it may have a leader"))
-        if node.outbox.hard_state_is_durable:
-            step.owed[message.sender, wire.PreVoteReply] = "E5"
-        if objection is None and message.term > self._rival_term:
-            self._rival_term = message.term
-            latency_ms = min(node.log.writes.slowest_ms, self._timeout_ms)
-            if latency_ms and self._is_free() and node.outbox.hard_state_is_durable:
-                waits = node.eligibility.must_wait_until(node.now + latency_ms) is not None
-                self._require(waits, "E7", "would campaign before its rival can have stored its own vote")
+        step.owed[message.sender, wire.PreVoteReply] = "E5"
+        if objection is None:
+            self._met_rival(must_yield=message.term > self._rival_term and self._is_free())
+            self._rival_term = max(self._rival_term, message.term)
+        self._check_eager()
+
+    def _met_rival(self, must_yield: bool) -> None:
+        node = self._node
+        latency_ms = min(node.log.writes.slowest_ms, 5 * self._timeout_ms)
+        self._yields_until_ms = max(self._yields_until_ms, node.now + 2 * latency_ms)
+        if must_yield and latency_ms and node.eligibility.bootstrapper is None:
+            waits = node.eligibility.must_wait_until(node.now + latency_ms) is not None
+            self._require(waits, "E7", "would campaign before its rival can have stored its own vote")
+
+    def _check_eager(self) -> None:
+        """Check that a fit node would wait for nothing but its promise, a rival, and its turn after those."""
+        node, members = self._node, self._node.configuration
+        if node.eligibility.bootstrapper or node.snapshots.restoring or self._step.is_disk_stalled():
+            return
+        until_ms = node.eligibility.must_wait_until(node.now)
+        if until_ms is None:
+            return
+        free_ms = max(self._promised_ms, self._yields_until_ms)
+        self._require(node.now < free_ms, "E7", "would put off a campaign without a reason")
+        rivals = {id for id in members.voters if members.may_lead(id) and id != node.role.leader}
+        turn = sorted({node.id, *rivals}, key=lambda id: (-members.priority(id), id)).index(node.id)
+        interval_ms = node.config.heartbeat_interval_ms
+        is_in_turn = max(node.now, self._promised_ms) <= until_ms - turn * interval_ms < free_ms + interval_ms
+        self._require(is_in_turn, "E13", "would campaign out of turn, at {} ms", until_ms)
 
     def on_vote_request(self, message: wire.VoteRequest) -> None:
         node, step = self._node, self._step
@@ -174,6 +215,7 @@ class ElectionRules:
         if message.bound == node.identity.incarnation:
             return
         self._refusing.add(message.sender)
+        self._consents[message.sender] = False
         if node.eligibility.bootstrapper is not None:
             abstains = type(node.role) is Follower and node.eligibility.may_have_lost_disk
             self._require(abstains, "M12", "stays in the election, although a peer rejects its disk")
@@ -206,6 +248,10 @@ class ElectionRules:
         node, step = self._node, self._step
         self._silent.discard(message.sender)
         self._refusing.discard(message.sender)
+        if message.campaign == self._probe and (bootstrapper := node.eligibility.bootstrapper):
+            self._consents[message.sender] = True
+            is_done = bootstrapper.is_free and bootstrapper.deadline is None
+            self._require(is_done or not all(self._consents.values()), "M12", "waits, although every peer consents")
         pre_vote = getattr(step.role, "pre_vote", None)
         if pre_vote is None or pre_vote.campaign != message.campaign:
             self._require(step.changed_nothing(), "E2", "counts a reply to another campaign")
@@ -264,10 +310,15 @@ class ElectionRules:
         elif node.term > step.term:
             has_term = has_term or (type(step.message) is wire.PreVoteReply and not step.message.granted)
             self._require(has_term and getattr(step.message, "term", 0) == node.term, "E3", "raises its term")
+            if step.role.leader is not None and node.role.leader is None:
+                self._met_rival(must_yield=True)
+        self._check_eager()
         # A candidate that times out and must not campaign yet waits for its slot instead.
         steps_down = type(step.role) is not Follower and (step.message is not None or step.role.name == "leader")
         if type(node.role) is PreCandidate or (type(node.role) is Follower and steps_down):
             self._check_timer_restarted()
+        if type(node.role) is Follower and steps_down and type(step.message) in (wire.Heartbeat, wire.VoteRequest):
+            self._check_deference(node.role.timeout_ms)
         self._replies = {}
         self._is_rejected = False
         self._requests_ms = []
@@ -280,6 +331,12 @@ class ElectionRules:
                 self._requests_ms.append(self._node.now)
             is_right = message.term < self._marked_term or message.transfer == (message.term == self._marked_term)
             self._require(is_right, "L3", "must mark the vote requests of a transfer, and no others: {}", message)
+        elif type(message) is wire.PreVoteRequest:
+            self._require(receiver != self._node.id, "E3", "asks itself for a pre-vote")
+            if self._probe is None and self._node.eligibility.may_have_lost_disk:
+                self._probe = message.campaign
+            is_needless = message.campaign == self._probe and self._consents.get(receiver)
+            self._require(not is_needless, "M12", "asks {} again, which has consented to a bootstrap", receiver)
         elif type(message) is wire.PreVoteReply:
             objections = self._pre_votes[receiver, message.campaign]
             self._require(objections, "E3", "answers a pre-vote that {} has not requested", receiver)

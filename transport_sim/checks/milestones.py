@@ -94,11 +94,15 @@ class Milestones:
 
     def handle(self, receive: Callable[[object], None], message: Any) -> None:
         """Pass one of `HANDLED` to the node."""
-        node = self._node
+        node, download = self._node, self._node.snapshots.download
         if type(message) is StorageBroke:
             self.expect(events.StorageFault, message.reason)
         elif type(message) is DownloadChecked and message.snapshot == node.snapshots.installing:
             self.expect(events.DownloadBegun if message.fits else events.DownloadRefused, message.snapshot.index)
+        elif (
+            type(message) is DownloadChecked and not message.fits and download and download.snapshot == message.snapshot
+        ):
+            self.expect(events.DownloadRefused, message.snapshot.index)
         earlier = len(node.tracer.events)
         dropped = sum(node.dropped.values())
         receive(message)

@@ -14,20 +14,26 @@ from collections.abc import Callable
 from typing import Any
 
 from quorate.raft import messages as wire
-from quorate.raft.driver.actor import DownloadChecked, Tick
+from quorate.raft.driver.actor import DownloadChecked, Persisted, Tick
 from quorate.raft.driver.requests import ProposeAll, TransferLeadership
 from quorate.raft.members.leader_loss import MemberDown
+from quorate.raft.members.removal import NOT_MEMBER_LEVEL
 from quorate.raft.node import Node
+from quorate.raft.progress import Progress
 
 from .election_rules import ElectionRules
 from .follower_rules import FollowerRules
 from .leader_rules import LeaderRules
+from .pacing_rules import PacingRules
+from .quorums import FOREVER
 from .step import Step
 
 _MESSAGES = frozenset(wire.MESSAGES)
 _FROM_LEADER = {wire.Append, wire.Heartbeat, wire.SnapshotChunk}
 _REQUESTS = {*_FROM_LEADER, wire.PreVoteRequest, wire.VoteRequest, wire.TimeoutNow, *wire.REFUSALS}
 _WITHOUT_TERM = {wire.PreVoteRequest, wire.PreVoteReply, *wire.REFUSALS}
+_RESPONSES = {wire.AppendAccepted, wire.AppendRejected, wire.HeartbeatEcho, wire.NoRoom, wire.SnapshotReceived}
+_ROLES: dict[type, str] = {wire.VoteRequest: "candidate", **dict.fromkeys(_RESPONSES, "follower")}  # of the sender
 _WAKING = {ProposeAll, wire.PreVoteRequest}
 _IDENTITY_DROPS = ("no member", "another cluster", "stranger", "wrong incarnation", "not bound yet")
 
@@ -45,12 +51,14 @@ class Rules:
         self._elections = elections = ElectionRules(step)
         self._follower = follower = FollowerRules(step)
         self._leader: LeaderRules | None = None
+        self._pacing: dict[Progress, PacingRules] = {}
         self._durable_term = node.term
         self._has_input = False  # whether this batch has handled more than its timer
         self._owes_handover = False  # whether the node has resigned, and has yet to ask a successor to campaign
         self._proposals = 0  # commands that await a reply
         self._read_request = 0  # the number of the last one sent
         self._read_request_ms = 0  # when it was last sent
+        self._read_retry_ms = 0  # the earliest time to send it again
         self._has_new_reads = False  # whether reads have arrived since
         self._by_message: dict[type, Callable[[Any], None]] = {
             wire.PreVoteRequest: elections.on_pre_vote_request,
@@ -76,7 +84,10 @@ class Rules:
         step.message = message
         self._has_input |= kind is not Tick
         must_wake = kind in _WAKING and self._elections.is_quiescent()
-        if kind in _FROM_LEADER:
+        pacing = self._pacing_of(message.sender) if kind in _RESPONSES and message.term == step.term else None
+        if pacing is not None:
+            pacing.prepare()
+        elif kind in _FROM_LEADER:
             self._follower.prepare(message)
         elif kind is DownloadChecked and not message.fits:
             self._follower.download_failed(message.snapshot)
@@ -85,14 +96,19 @@ class Rules:
         elif kind is TransferLeadership and self._leader is not None:
             self._leader.succession.follow_transfer()  # the host's program may have begun one between two batches
         if kind not in _MESSAGES:
+            queued = len(self._node.outbox.messages)
             receive(message)
             self._has_new_reads = self._node.reads.are_fresh
-            if kind is MemberDown:
+            if kind is Persisted:
+                self._check_released(queued)
+            elif kind is MemberDown:
                 self._elections.on_member_down(message)
             elif kind is TransferLeadership and message.target is None and self._leader and not self._has_rollouts:
                 self._leader.succession.check_choice()
         elif self._admit(message, receive):
             self._check_message(message)
+            if pacing is not None:
+                pacing.on_response(message)
         else:
             step.require(step.changed_nothing(), "M6", "acts on a message that it has refused")
             must_wake = False
@@ -100,6 +116,22 @@ class Rules:
             self._elections.check_awake()
         self._end_step()
         step.message = None
+
+    def _pacing_of(self, follower: str) -> PacingRules | None:
+        leader = self._node.leading
+        if leader is None or (progress := leader.progress.get(follower)) is None:
+            return None
+        if progress not in self._pacing:
+            self._pacing[progress] = PacingRules(self._step, progress)
+        return self._pacing[progress]
+
+    def _check_released(self, queued: int) -> None:
+        """Check the messages that have waited for a write, which follow the first `queued` in the outbox."""
+        step = self._step
+        for _, message in self._node.outbox.messages[queued:]:
+            if role := _ROLES.get(type(message)):
+                is_current = (message.term, role) == (step.term, step.role.name)
+                step.require(is_current, "E2", "sends {} for a role that it has left", message)
 
     def _counted(self, proposal: ProposeAll) -> ProposeAll:
         def reply(error: Exception | None, results: object, start: int, stop: int) -> None:
@@ -123,6 +155,7 @@ class Rules:
             receive(message)
             return True
         dropped, require = dict(node.dropped), self._step.require
+        queued = len(node.outbox.messages)
         receive(message)
         reasons = [reason for reason in _IDENTITY_DROPS if node.dropped.get(reason) != dropped.get(reason)]
         if is_foreign:
@@ -132,7 +165,29 @@ class Rules:
         elif message.cluster and message.cluster == (cluster or configuration.cluster) and message.sender != node.id:
             is_handled = reasons in ([], ["no member"]) or type(message) is wire.NotMember
             require(is_handled, "E5", "refuses a request from its own cluster")
+        replies = [type(reply) for _, reply in node.outbox.messages[queued:]]
+        if "wrong incarnation" in reasons and type(message) is not wire.NotMember:
+            due = [] if type(message) is wire.WrongIncarnation else [wire.WrongIncarnation]
+            require(replies == due, "M6", "answers a disk that it refuses with {}", replies)
+        is_told = "no member" in reasons and wire.NotMember in replies
+        require(is_told == self._is_from_removed(message), "M13", "misjudges whether to tell the sender of a removal")
         return not reasons
+
+    def _is_from_removed(self, message: wire.Message) -> bool:
+        """Whether the node can prove that a request from outside its configuration comes from a removed member."""
+        node, log, sender = self._node, self._node.log, message.sender
+        if isinstance(message, wire.PreVoteRequest | wire.VoteRequest):
+            is_behind = (message.last_term, message.last_index) <= (
+                log.term_at(log.commit_index) or 0,
+                log.commit_index,
+            )
+        else:
+            is_behind = type(message) is wire.ReadRequest
+        is_ours = node.identity.cluster and message.cluster in (0, node.identity.cluster)
+        if not (is_behind and is_ours) or node.features.level < NOT_MEMBER_LEVEL or sender == node.id:
+            return False
+        committed = log.configurations.at(log.commit_index)
+        return sender not in committed.members or committed.incarnations.get(sender, 0) not in (0, message.incarnation)
 
     def _check_message(self, message: wire.Message) -> None:
         node, step, kind = self._node, self._step, type(message)
@@ -163,6 +218,8 @@ class Rules:
             elif self._leader is not None and step.message is None:
                 self._owes_handover = self._leader.could_hand_over()
             step.owed.clear()  # a new role or term discards the responses that wait for the disk
+            self._pacing.clear()
+            self._read_request_ms = -FOREVER  # a request to an earlier leader does not count
             self._elections.role_changed(has_term=type(step.message) not in _WITHOUT_TERM)
             self._leader = None if node.leading is None else LeaderRules(step, node.leading)
         elif node.term != step.term:
@@ -180,12 +237,18 @@ class Rules:
         if kind in _FROM_LEADER or kind is wire.TimeoutNow or kind is wire.ReadReply:
             if self._leader is not None and message.term == step.term:
                 self._leader.sent(receiver, message)
+                if type(message) is wire.Append and (pacing := self._pacing_of(receiver)):
+                    pacing.sent(message)
         elif type(message) is wire.AppendAccepted or type(message) is wire.AppendRejected:
             self._follower.sent(receiver, message)
         elif type(message) is wire.ReadRequest:
             if message.number != self._read_request:
                 self._read_request, self._has_new_reads = message.number, False
+            else:
+                step.require(self._node.now >= self._read_retry_ms, "L1", "repeats a read request too soon")
             self._read_request_ms = self._node.now
+            if self._durable_term == step.term:  # otherwise the request may have waited for the disk
+                self._read_retry_ms = self._node.now + self._node.config.retry_ms
             is_apart = not self._has_new_reads or self._node.reads.are_fresh
             step.require(is_apart, "L1", "adds new reads to a request that the leader may have confirmed already")
         else:
@@ -209,7 +272,7 @@ class Rules:
             if node.role.name == "candidate":
                 self._elections.check_candidate()
             elif node.reads._asked and self._leader is None:
-                is_recent = node.now - self._read_request_ms <= node.config.election_timeout_ms
+                is_recent = node.now - self._read_request_ms <= node.config.retry_ms
                 step.require(is_recent, "L1", "does not ask its leader again for a read index")
             if node.snapshots.installing is not None:
                 step.require(not node.snapshots.have_work, "O3", "leaves a stored snapshot to a later batch")
