@@ -5,6 +5,7 @@ import pytest
 from quorate.raft.machines.first_machine import FirstMachine
 from quorate.raft.machines.machine_version import MachineVersion
 from quorate.raft.members import machine_addition
+from quorate.transport_sim.drills.unwrapped.disputes import DISPUTES
 from quorate.transport_sim.drills.unwrapped.duties import DUTIES
 from quorate.transport_sim.drills.unwrapped.stories import PERIOD, ROTATION, play_story
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -21,7 +22,7 @@ BUGS = {
 
 def test_every_story_holds():
     assert all(map(play_story, SEEDS))
-    assert all(map(play_story, range(1, PERIOD * len(DUTIES), PERIOD)))
+    assert all(map(play_story, range(1, PERIOD * len(DUTIES + DISPUTES), PERIOD)))
 
 
 @pytest.mark.parametrize("bug", BUGS)

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from quorate.actors.machine import store_beside
@@ -28,6 +27,8 @@ from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.runtime import SimActor, SimClock, SimTimer
 from quorate.transport_sim.world.scheduler import Scheduler
 from quorate.transport_sim.world.typed import SimNotes, SimWall
+
+from .causes import check_last_entry, check_sent
 
 TIMEOUT_US = 1_000_000  # the election timeout
 WAIT_TIMEOUTS = 40
@@ -68,7 +69,6 @@ class UnwrappedHost:
         self.clock = SimClock(scheduler, 0, 0)
         self.timer = SimTimer(scheduler, self.clock, self._ring)
         self.notes = SimNotes(rng.fork("notes"))
-        self.send = partial(cluster.network.send, id)
         self._wall = SimWall(scheduler, rng.fork("wall"))
         self._batches = 0
         self._counted_us = 0
@@ -114,6 +114,11 @@ class UnwrappedHost:
             actor.kill()
             self.disk.crash(loses_power=False)
             actor.abandon("the node crashed")
+
+    def send(self, messages: Sequence[tuple[str, Message]]) -> None:
+        for _, message in messages:
+            check_sent(self.node, message)
+        self._cluster.network.send(self.id, messages)
 
     def tell(self, message: object) -> None:
         if self.actor is not None:
@@ -221,6 +226,7 @@ class UnwrappedCluster:
         log = host.node.log
         for index in range(len(self.committed) + 1, log.commit_index + 1):
             self.committed.append((log.entry(index), log.configurations.at(index).feature_level))
+            check_last_entry(self.committed, len(self.replicas))
 
     def after_batch(self, host: UnwrappedHost) -> None:
         self.follow_commit(host)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from itertools import pairwise
 from typing import Any
@@ -9,16 +10,17 @@ from typing import Any
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import StateDiffers
 from quorate.raft.machines.kv import KeyValue
-from quorate.raft.machines.session_commands import COMPARE, EXPECT, MACHINE, SCHEMA
+from quorate.raft.machines.session_commands import CHECK, COMPARE, EXPECT, MACHINE, SCHEMA
 from quorate.raft.members.machine_versions import MachineNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
 from quorate.raft.messages import Message, TimeoutNow
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.network import Hold
+from quorate.transport_sim.world.programs import LATEST
 
 from .client import encoded
-from .cluster import TIMEOUT_US, UnwrappedHost
+from .cluster import TIMEOUT_US, UnwrappedHost, names_machine
 from .machines import Migrating, Unnamed, Visits, tally
 from .operator import QUIET_TIMEOUTS, Operator
 
@@ -49,6 +51,9 @@ class Duties(Operator):
             self.client.add()
         if len(self._stamps_ms(COMPARE)) != known + 2:
             raise InvariantError("M16", "the states are not compared after every four entries")
+        leader.sessions.state.is_cheap = lambda: False
+        follower.restart()
+        self._expect_entries("M16", COMPARE, 0, 3)
 
     def fail_often(self) -> None:
         """Commands keep failing. The comparisons and snapshots that they cause keep their distance."""
@@ -65,6 +70,78 @@ class Duties(Operator):
         if (gaps, snapshots) != ([1, 1], 3):
             raise InvariantError("M16", f"failures cause {snapshots} snapshots, and comparisons {gaps} timeouts apart")
         self.fall_quiet()
+        begun = leader.disk.snapshots_begun
+        for _ in range(5):
+            self.client.visit()
+            self.cluster.run(0.3)
+        if leader.disk.snapshots_begun != begun:
+            raise InvariantError("M16", "the snapshots outlast the failures")
+
+    def check_on_time(self) -> None:
+        """Results are compared a second after a write, and a second after an election if there are any."""
+        first, second, _ = self._begin(Visits)
+        self._rest_under(second)
+        if self._stamps_ms(CHECK):
+            raise InvariantError("M16", "results are compared before there are any")
+        for successors in [], [first], [second, first]:
+            self.client.visit()
+            for host in successors:
+                self._expect_entries("M16", CHECK, 0, 2 * PROMPT)
+                self.elect(host)
+            self._expect_entries("M16", CHECK, 0, 1 - PROMPT)
+            self._expect_entries("M16", CHECK, 1, 2 * PROMPT)
+        for host in second, first:
+            self.elect(host)
+            self._expect_entries("M16", CHECK, 1, 1 + PROMPT)
+        self.client.visit()
+        self.cluster.run(1 - PROMPT)
+        self._hold(TimeoutNow, first)
+        self.elect(second)
+        self._expect_entries("M16", CHECK, 1, 4)
+
+    def save_if_safe(self, level: int) -> None:
+        """No extra snapshot may lose shared references (below level 5) or seal a skipped command (below level 6)."""
+        leader, follower = self._begin(Visits, level)
+        known = encoded("quirk")
+        unknown = known.replace(b"quirk", b"other")
+        for command, first_level in (known, 5), (unknown, 6):
+            self.client.call(command)
+            index = leader.node.log.applied_index
+            follower.restart()
+            self.cluster.run(7)  # longer than the rest between two idle snapshots
+            for host in leader, follower:
+                if (host.disk.saving_index >= index) != (level >= first_level):
+                    raise InvariantError("T5", f"idle after entry {index}, {host} has saved {host.disk.saving_index}")
+        if bool(self._stamps_ms(COMPARE)) != (level >= 5):
+            raise InvariantError("M16", "a start must cause a comparison from level 5 on, and only then")
+        self.client.call(known)
+        actor: Any = leader.actor
+        if actor.behaviour.take_last_snapshot() != (level >= 5):
+            raise InvariantError("T5", "a stop must wait for a snapshot from level 5 on, and only then")
+
+    def await_addition(self) -> None:
+        """Members wait two timeouts for a silent replica. Its response adds the machine once, even if duplicated."""
+        cluster = self.cluster
+        *_, late = self._begin(KeyValue)
+        self.deploy(Visits, cluster.replicas)
+        late.kill()
+        cluster.run(QUIET_TIMEOUTS, lambda: cluster.leader() is not None)
+        leader, *_ = self._by_role()
+        responses = self._hold(MachineNote, late)
+        late.restart()
+        for timeouts, is_ready in (2 - PROMPT, False), (2 * PROMPT, True):
+            cluster.run(timeouts)
+            if bool(leader.why_not_ready()) == is_ready:
+                raise InvariantError("C12", f"{leader} does not wait two timeouts for its machine")
+        responses.packets.clear()
+        cluster.run(5)
+        if not 9 <= len(responses.packets) <= 11:
+            raise InvariantError("C12", f"{leader} polls {len(responses.packets)} times in five timeouts")
+        known = len(cluster.committed)
+        cluster.network.release(responses)
+        cluster.run(PROMPT)
+        if sum(names_machine(entry) for entry, _ in cluster.committed[known:]) != 1:
+            raise InvariantError("C12", f"{leader} does not add the machine exactly once")
 
     def judge_during_transfer(self, succeeds: bool) -> None:
         """The digests differ while the leader may append nothing. It owes the verdict for as long as it leads."""
@@ -143,11 +220,17 @@ class Duties(Operator):
         self.cluster.calm_down()
         self._keep_log()
 
-    def _begin(self, release: type[Any]) -> list[UnwrappedHost]:
+    def _begin(self, release: type[Any], level: int = LATEST) -> list[UnwrappedHost]:
         self._calm_down()
-        self.bootstrap(release)
+        self.bootstrap(release, level)
         self._await_agreement()
         return self._by_role()
+
+    def _rest_under(self, leader: UnwrappedHost) -> None:
+        self.cluster.expect("P1", "no leader is elected", self.cluster.leader)
+        self.cluster.run(1)
+        self.elect(leader)
+        self.fall_quiet()
 
     def _by_role(self) -> list[UnwrappedHost]:
         return sorted(self.rng.shuffle(self.cluster.replicas), key=lambda host: host is not self.cluster.leader())
@@ -169,7 +252,7 @@ class Duties(Operator):
 
 
 # The numbers of replicas, and their lives.
-DUTIES = (
+DUTIES: tuple[tuple[int, Callable[[Duties], None]], ...] = (
     (3, Duties.compare_on_time),
     (1, Duties.fail_often),
     (3, partial(Duties.judge_during_transfer, succeeds=False)),
@@ -178,4 +261,7 @@ DUTIES = (
     (3, partial(Duties.begin_during_transfer, release=tally(1, 2))),
     (3, Duties.poll_afresh),
     (3, Duties.await_class),
+    (3, Duties.check_on_time),
+    (3, Duties.await_addition),
+    *[(2, partial(Duties.save_if_safe, level=level)) for level in (4, 5, 6)],
 )

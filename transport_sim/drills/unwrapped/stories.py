@@ -18,7 +18,8 @@ from quorate.transport_sim.world.rng import RandomSource
 
 from .client import encoded
 from .cluster import WAIT_TIMEOUTS, UnwrappedCluster, UnwrappedHost, names_machine
-from .duties import DUTIES, Duties
+from .disputes import DISPUTES, Disputes
+from .duties import DUTIES
 from .machines import ADD, LaterVisits, Migrating, Misnamed, Namesake, Subclass, Unnamed, Visits, tally
 from .operator import Operator
 
@@ -282,19 +283,19 @@ ROTATION: tuple[tuple[int, Callable[[Stories], None]], ...] = (
     (3, Stories.migrate_late),
     (3, partial(Stories.raise_versions, release=tally(1, 2))),
 )
-PERIOD = 2  # every other seed has one of these, and some of the others one of `DUTIES`
+PERIOD = 2  # every other seed has one of these, and most others one of `DUTIES` or `DISPUTES`
 
 
 def play_story(seed: int) -> int:
     """Play the story of a seed, if it has one, and return its number of events."""
     number, is_duty = divmod(seed % (PERIOD * len(ROTATION)), PERIOD)
-    lives: Sequence[tuple[int, Callable[[Any], None]]] = DUTIES if is_duty else ROTATION
+    lives: Sequence[tuple[int, Callable[[Any], None]]] = DUTIES + DISPUTES if is_duty else ROTATION
     if number >= len(lives):
         return 0
     replicas, play = lives[number]
     has_witness = replicas == 2
     cluster = UnwrappedCluster(RandomSource(seed).fork("unwrapped "), replicas + has_witness, has_witness)
-    stories = Duties(cluster) if is_duty else Stories(cluster)
+    stories = Disputes(cluster) if is_duty else Stories(cluster)
     muted = MUTED.set(True)
     try:
         play(stories)
