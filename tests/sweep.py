@@ -20,7 +20,7 @@ from tests import seeds
 from tests.nightly.journal import FAILED, PASSED, Journal
 
 TIMEOUT_S = 600  # a run takes seconds, even on a busy machine
-PROGRESS_SEEDS = 500
+BATCH_SEEDS = 500
 EXTREMES = (
     {"nodes": 3, "seconds": 20},
     {"nodes": 5, "seconds": 20},
@@ -40,10 +40,23 @@ FAMILIES = seeds.FAMILIES | {"extreme": extreme}
 
 def run(family, seed):
     gc.collect()  # the previous run is one large cycle
+    gc.freeze()  # or each collection would scan all that earlier runs have left
     try:
         return family(seed).run()
     except Exception as error:
         return without_outcome(seed, error)
+
+
+def results(family, wanted, jobs, timeout_s):
+    """Yield each seed with its result.
+
+    Each batch gets new processes: finalizers and the caches of machine classes keep some runs alive until the exit.
+    """
+    for start in range(0, len(wanted), BATCH_SEEDS):
+        batch = wanted[start : start + BATCH_SEEDS]
+        with Workers(partial(run, family), jobs, timeout_s) as workers:
+            for seed, answer in zip(batch, workers.answers(batch), strict=True):
+                yield seed, without_outcome(seed, answer) if isinstance(answer, NoAnswer) else answer
 
 
 def sweep(family, wanted, journal, jobs, timeout_s=TIMEOUT_S):
@@ -52,19 +65,17 @@ def sweep(family, wanted, journal, jobs, timeout_s=TIMEOUT_S):
     passed = journal.passed()
     pending = [seed for seed in wanted if names[seed] not in passed]
     failed = 0
-    with Workers(partial(run, family), jobs, timeout_s) as workers:
-        for count, (seed, answer) in enumerate(zip(pending, workers.answers(pending), strict=True), 1):
-            result = without_outcome(seed, answer) if isinstance(answer, NoAnswer) else answer
-            if result.violation is None:
-                journal.add(names[seed], PASSED)
-            else:
-                failed += 1
-                problem = f"breaks {result.violation.invariant}: {result.violation.message}"
-                journal.add(names[seed], FAILED, problem)
-                replays = filter(None, [f"python -m tests.sweep {names[seed]} 1", result.replay])
-                print(f"seed {seed} {problem}", *replays, sep="\n  replay: ", flush=True)
-            if count % PROGRESS_SEEDS == 0:
-                print(f"{count} of {len(pending)} seeds have run.", flush=True)
+    for count, (seed, result) in enumerate(results(family, pending, jobs, timeout_s), 1):
+        if result.violation is None:
+            journal.add(names[seed], PASSED)
+        else:
+            failed += 1
+            problem = f"breaks {result.violation.invariant}: {result.violation.message}"
+            journal.add(names[seed], FAILED, problem)
+            replays = filter(None, [f"python -m tests.sweep {names[seed]} 1", result.replay])
+            print(f"seed {seed} {problem}", *replays, sep="\n  replay: ", flush=True)
+        if count % BATCH_SEEDS == 0:
+            print(f"{count} of {len(pending)} seeds have run.", flush=True)
     print(f"{failed} of {len(wanted)} seeds failed; {len(wanted) - len(pending)} had passed before.")
     return failed
 
