@@ -8,6 +8,7 @@ import pytest
 from quorate.raft.messages import Append, AppendAccepted, VoteReply
 from quorate.raft.progress import Progress
 from quorate.transport_sim.checks.conditions import STEPS
+from quorate.transport_sim.checks.pacing_rules import PacingRules
 from quorate.transport_sim.faults.lasting import Lasting
 from quorate.transport_sim.faults.partitions import between
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -264,6 +265,7 @@ def test_loss_within_the_majority_only_lengthens_the_period():
     ids=["entries", "commits", "idle"],
 )
 def test_checker_detects_replication_that_is_late_or_needless(monkeypatch, method, bug, words):
+    monkeypatch.setattr(PacingRules, "on_response", lambda *_: None)  # they would fail at the first needless probe
     with pytest.raises(InvariantError, match=f"P3.*{words}"), Scenario(3) as cluster:
         cluster.elect("n1")
         cluster.run(4 * cluster.election_timeout_ms)
