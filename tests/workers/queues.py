@@ -22,6 +22,7 @@ from quorate.typed.packing import unpack
 
 PREFIX = b"quorate/queues/q/"
 PRIORITIES = (0, 0, -100, 0, 1, 0, 100)
+SEGMENT_BYTES = 32_768  # a sixth is guaranteed to one entry, and a put may include the queue's reserve of 4 KiB
 
 
 @types.coroutine
@@ -65,6 +66,10 @@ class Queues(Workload):
 
     Some processes use transactions whatever the feature level is, as those of release 0.3 do.
     """
+
+    @classmethod
+    def prepare(cls, plan, rng):
+        plan.min_segment_bytes = SEGMENT_BYTES
 
     def __init__(self, service):
         super().__init__(service)

@@ -37,7 +37,7 @@ class Plan:
         machine: the first release of the state machine; None for one that only records its commands.
         join, remove_absent_after_ms: as in `Member`.
         config: the fields of the nodes' `Config`.
-        storage, programs, compare_ms, busy, slow_restores, sliced_work, long_work: as in `Setting`.
+        storage, min_segment_bytes, programs, compare_ms, busy, slow_restores, sliced_work, long_work: as in `Setting`.
         pauses: the typical times between two steps, in election timeouts.
         is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
         is_deployed: whether the service starts its members. Otherwise a workload does.
@@ -56,6 +56,7 @@ class Plan:
     remove_absent_after_ms: int = 0
     config: dict[str, int] = field(default_factory=lambda: {"election_timeout_ms": 400, "heartbeat_interval_ms": 100})
     storage: str = MODEL
+    min_segment_bytes: int = 0
     programs: Mapping[str, int] = field(default_factory=dict)
     compare_ms: int = 0
     busy: float = 0.0
@@ -126,6 +127,7 @@ class Environment:
             network_conditions=NetworkConditions(),
             disk_speed=DiskSpeed(),
             storage=plan.storage,
+            min_segment_bytes=plan.min_segment_bytes,
             busy=plan.busy,
             slow_restores=plan.slow_restores,
             sliced_work=plan.sliced_work,

@@ -31,7 +31,7 @@ class Exemption(Enum):
     AMNESIA = "the checks of a single history, in the drills that roll disks back or empty most of them"
     FULL_AT_START = "a start on a full disk, after a failed sync or without the space that the log keeps back"
     END_OF_LOG = "truncating or replacing the newest segment, and deleting it after a crash"
-    SMALL_SEGMENT = "segments below 8 KiB with a typed machine"
+    SMALL_SEGMENT = "segments that are too small for a schema, or for a queue's reserve"
     BOARD = "failing snapshots and new machine versions on boards"
     OLD_RELEASE = "joining unaided and fenced ticks, below their feature levels"
     UNAGREED_MACHINE = "typed calls to a used store at feature levels 4 to 6, until the members agree on their machine"
