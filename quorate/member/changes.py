@@ -160,7 +160,7 @@ class Follower:
             return self._subscription.query.answer(node, request)
         finally:
             took_s = time.monotonic() - began_s
-            # A query that asks the owner may only have waited for a takeover.
+            # A query that asks the owner may only have waited for a takeover. A truly slow one gets a larger share.
             longest_s = RETRY_S if isinstance(node, OwnersState) else MAX_PAUSE_S
             self._pause_s = min(max(PAUSE_RATIO * took_s, MIN_PAUSE_S), longest_s)
 
