@@ -240,9 +240,11 @@ class Crons(Workload):
         require(all(sent[kind] <= limit for kind, limit in limits.items()), f"{sent} exceeds {limits}")
 
     def stay_quiet(self, seconds, **limits):
-        no_requests = dict.fromkeys(self.sent.keys() - {"readings"}, 0)
-        with self.sending(**no_requests | limits):
+        before = self.sent.copy()
+        with self.sending(**limits):
             self.run(seconds)
+        unexpected = (self.sent - before).keys() - {"readings", *limits}
+        require(not unexpected, f"requests are sent without a cause: {sorted(unexpected)}")
         require(not self._calls, "a function is called without a cause")
 
     # Ports

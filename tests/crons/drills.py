@@ -347,7 +347,7 @@ def inherit_a_token(crons, program):
 
 @drill
 def confirm_no_token(crons, program):
-    """As under a daemon, ticks go on after a while, with the last token that one has had."""
+    """As under a daemon, ticks continue after a while, with the last token that one has had."""
     crons.finish_tick(crons.begin_tick(program))
     token = crons.shared.token
     crons.inject("token", repeat(refused))
@@ -375,7 +375,7 @@ def inherit_attempts(crons, program):
         crons.stay_quiet(0.2, progress=1, token=1)
         crons.expect_lines("giving up")
         require(crons.progress.has_failed, "a tick that is given up has not failed")
-        require((crons.shared.token > token) == is_running, "the token must grow just if a function may still run")
+        require((crons.shared.token > token) == is_running, "the token must grow exactly when a function may still run")
     crons.write(KEY, crons.progress._replace(has_begun=True, is_running=True))
     crons.finish_tick(crons.expect_call(program, 5, 0.2))
 
@@ -490,7 +490,7 @@ def cancel_tasks(crons, program):
         crons.run(1.2)
         require(call.has_returned and crons.progress.cut_offs == 1, f"a cancellation leaves {crons.progress}")
         _resume(crons, program)
-        require((crons.shared.token > token) == reads_token, "the token must grow just if it was read")
+        require((crons.shared.token > token) == reads_token, "the token must grow exactly when it was read")
 
 
 @drill

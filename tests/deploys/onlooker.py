@@ -110,7 +110,7 @@ class Onlooker:
     def _follow_appends(self, site):
         node = site.host.node
         log = node.log
-        self._marked_s.setdefault(node.term, self._service.now_s())  # it may go on with an earlier leader's mark
+        self._marked_s.setdefault(node.term, self._service.now_s())  # it may continue with an earlier leader's mark
         for index in range(max(self._appended.get(node.term, 0), self._history.commit_index) + 1, log.last_index + 1):
             entry = log.entry(index)
             if entry.term == node.term and step_of(entry) == "mark":

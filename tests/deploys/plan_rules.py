@@ -9,6 +9,8 @@ from quorate.typed.releases.reports import NO_PLAN
 
 TRANSFERS = 3  # of the leadership, after which a leader that is no holder may go by its own code
 FENCE_TIMEOUTS = 3  # the least time that a first fence gets, in election timeouts
+RETRY_FACTOR = 10  # the longest pause after a fence has timed out, in multiples of its duration
+FORCED_TIMEOUTS = 100  # the longest pause after a leader has gone by its own code, in election timeouts
 
 
 class PlanRules:
@@ -23,6 +25,7 @@ class PlanRules:
         self._plan = NO_PLAN
         self._fences = {}  # by index: when it began
         self._timeouts_ms = []  # when fences were given up
+        self._retry_by_ms = -inf
         self._served_ms = node.now
         self._marked_ms = -inf
         self._switch_index = 0  # until that entry is applied
@@ -38,6 +41,11 @@ class PlanRules:
         was_fenced = self._switching.is_fenced()
         plan = self._plan = self._step(now)
         self._read_reports()
+        has_switched = 0 < self._switch_index <= node.log.applied_index
+        if has_switched:
+            if self._transfers >= TRANSFERS:
+                self._retry_by_ms = now + FORCED_TIMEOUTS * self._timeout_ms
+            self._transfers = 0
         if node.transfer not in (None, transfer):
             self._transfers += 1
             self._forbid(self._release.is_authoritative, "hands over, although it could answer commands")
@@ -45,7 +53,7 @@ class PlanRules:
             self._check_fence(last_index, was_fenced)
         elif before.fence_index and plan.target and not (plan.fence_index or self._switch_index):
             self._check_timeout(now - self._fences[before.fence_index])
-        if self._switch_index <= node.log.applied_index:
+        if has_switched:
             self._switch_index = 0
         self._check_plan()
         self._check_sources()
@@ -82,7 +90,7 @@ class PlanRules:
         is_aiming = plan.target or self._switch_index
         commands_wait = is_aiming or not self._release.is_authoritative
         self._forbid((plan.fence_index or plan.refusal) and not is_aiming, "holds up commands without a switch")
-        self._forbid(self._switching.is_fenced() != bool(plan.fence_index), "has another fence than it announces")
+        self._forbid(self._switching.is_fenced() != bool(plan.fence_index), "misreports whether it has a fence")
         self._forbid(commands_wait and not plan.is_switching, "does not say that commands wait")
         self._forbid(plan.is_switching and not (commands_wait or self._majority), "holds up a deploy without a cause")
         if commands_wait or plan == NO_PLAN:
@@ -110,7 +118,7 @@ class PlanRules:
         elif target and self._willing:
             allowed = self._willing & {self._release.code} or self._willing
             self._forbid(target not in allowed, "passes over the code that should follow")
-        may_wait = self._has_holder and (self._timeouts_ms or self._is_replaying(self._majority))
+        may_wait = self._has_holder and (self._node.now < self._retry_by_ms or self._is_replaying(self._majority))
         self._forbid(self._majority and not (target or may_wait), "does not switch to the majority's code")
 
     def _is_replaying(self, code):
@@ -133,11 +141,12 @@ class PlanRules:
 
     def _check_timeout(self, lasted_ms):
         self._timeouts_ms.append(self._node.now)
+        self._retry_by_ms = self._node.now + RETRY_FACTOR * lasted_ms
         granted_ms = len(self._timeouts_ms) * FENCE_TIMEOUTS * self._timeout_ms
         self._forbid(lasted_ms < granted_ms or self._plan.refusal, f"gives up a fence after {lasted_ms} ms")
 
     def _check_wait(self, answered):
-        """The leader goes on without the other replicas, any of which might be a holder."""
+        """The leader continues without the other replicas, any of which might be a holder."""
         node = self._node
         has_disagreed = any(each.at_fence and each.at_fence.has_disagreed for each in self._reports.values())
         waited_ms = node.now - self._served_ms

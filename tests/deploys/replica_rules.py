@@ -59,6 +59,7 @@ class ReplicaRules:
         self._timeout_ms = node.config.election_timeout_ms
         self._sent = {}  # by receiver and kind: the last note, and when it was sent lately
         self._fetched_ms = -inf
+        self._plan = None
         self._adopt(NO_PLAN)
 
     def _forbid(self, is_broken, complaint):
@@ -66,7 +67,7 @@ class ReplicaRules:
             raise InvariantError("T5", f"{self._node.id} {complaint}, under {self._plan}")
 
     def _adopt(self, plan):
-        if plan == NO_PLAN:
+        if plan == NO_PLAN != self._plan:
             self._sent.clear()
         self._plan = plan
         self._plan_term = self._node.term

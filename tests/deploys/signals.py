@@ -81,7 +81,7 @@ class Signals:
         for line in self.said("while this member was away"):
             if not self._replays or "has changed ;" in line:
                 raise InvariantError("T5", f"a member reports a loss that has not happened: {line}")
-        service.expect("T5", lambda: service.now_s() < self._noted_s + service.timeout_s and "the rollout goes on")
+        service.expect("T5", lambda: service.now_s() < self._noted_s + service.timeout_s and "the rollout continues")
         self.expect_status(others=())
 
     def expect_status(self, others):

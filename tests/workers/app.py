@@ -245,7 +245,7 @@ class App(Worker):
             self.require("H1", self.member.failure, "does not report its failure")
             Worker.on_over(self)
 
-        if not (self.is_closing or self.is_starting):  # otherwise that call's thread goes on
+        if not (self.is_closing or self.is_starting):  # otherwise that call's thread continues
             self.spawn(fail)
 
     def _end_jobs(self):

@@ -180,7 +180,8 @@ class Audit:
             return reply if host.actor is None else self._evidence.read(host, consistency, reply)
 
         def answered(error: Exception | None, result: object) -> None:
-            if host.is_witness and not (isinstance(error, ReadFailed) or host.node.yield_reason):
+            is_refused = error is not None if host.node.yield_reason else isinstance(error, ReadFailed)
+            if host.is_witness and not is_refused:
                 raise InvariantError("M8", f"the witness {host.id} answers a stale read with {error or result!r}")
             if error is None:
                 if not isinstance(result, tuple):

@@ -134,10 +134,10 @@ class PacingRules:
             return
         waited_ms = self._node.now - sent_ms
         if self._position() == self._before:
-            is_early = waited_ms < self._patience_ms(self._slowest_ms, factor)
+            is_early = waited_ms < self._timeout_ms(self._slowest_ms, factor)
             self._require(is_early, "R5", "does not resend an append after {} ms", waited_ms)
             return
-        is_due = waited_ms >= self._patience_ms(self._latest_ms, factor)
+        is_due = waited_ms >= self._timeout_ms(self._latest_ms, factor)
         self._require(is_due, "R5", "resends after {} ms, but a round trip takes {} ms", waited_ms, self._latest_ms)
         if state == PROBE:
             self._repeats += 1
@@ -145,6 +145,6 @@ class PacingRules:
         else:
             self._check_resumed(PROBE)
 
-    def _patience_ms(self, round_trip_ms: int, factor: int) -> int:
+    def _timeout_ms(self, round_trip_ms: int, factor: int) -> int:
         least_ms = self._config.retry_ms
         return max(least_ms, min(factor * max(least_ms, 2 * round_trip_ms), self._config.election_timeout_ms))

@@ -34,7 +34,7 @@ class Captures:
     """Compares each capture of one replica with a copy that was encoded at once, just before.
 
     Attributes:
-        violation: the last one raised. The node takes it for a failed snapshot or digest, and goes on.
+        violation: the last one raised. The node takes it for a failed snapshot or digest, and continues.
     """
 
     def __init__(self, owner: str) -> None:

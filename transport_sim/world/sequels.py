@@ -1,4 +1,4 @@
-"""How a member's storage might go on, in ways that are too rare to wait for in a run (contract D1, D2, N2, N3)."""
+"""How a member's storage might continue, in ways that are too rare to wait for in a run (contract D1, D2, N2, N3)."""
 
 from __future__ import annotations
 

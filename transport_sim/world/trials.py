@@ -31,7 +31,7 @@ from .faulty_disk import FaultyDisk
 from .rng import RandomSource
 from .sequels import SEQUELS
 
-CLOSED_SHARE = 0.3  # of the trials, which go on to a clean shutdown, damage and a sequel
+CLOSED_SHARE = 0.3  # of the trials, which continue to a clean shutdown, damage and a sequel
 DAMAGES = 3  # for each of those, and as many other mishaps
 
 _Found = TypeVar("_Found")

@@ -59,7 +59,7 @@ def check_equal(promise: str, what: str, found: object, expected: object) -> Non
 
 
 def check_comparison(one: Any, other: Any) -> None:
-    """Check that two results or replies are equal just if their fields are."""
+    """Check that two results or replies are equal exactly when their fields are."""
     is_same = all(getattr(one, name) == getattr(other, name) for name in one.__slots__)
     if (one == other) != is_same or len({one, other}) != 2 - is_same or one == repr(one):
         raise InvariantError("C1", f"{one} and {other} are compared wrongly")

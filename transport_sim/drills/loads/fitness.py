@@ -30,8 +30,8 @@ def stalled_voter(drill: Drill) -> None:
 
 def _bind_during_roll_call(drill: Drill) -> None:
     """A voter first starts while a change waits for it. That change must not undo the binding of its disk."""
-    late, *founders = drill.rng.shuffle(drill.servers)
-    for server in founders:
+    late, *early = drill.rng.shuffle(drill.servers)
+    for server in early:
         server.host.start()
     drill.expect(lambda: drill.cluster.leader() is not None, "M12", "a bootstrap without one voter", START_MS)
     drill.run(NOTICED_MS)

@@ -30,7 +30,7 @@ MINUTE = 12  # shortened, so that the five seconds between requested comparisons
 
 
 class Duties(Operator):
-    """Each public method is one life."""
+    """Each public method is one drill."""
 
     def compare_on_time(self) -> None:
         """States are compared a minute after the first write, or after enough entries, and never without a cause."""
@@ -251,7 +251,7 @@ class Duties(Operator):
             raise InvariantError(promise, f"{timeouts} timeouts bring {found} entries of kind {kind}, not {count}")
 
 
-# The numbers of replicas, and their lives.
+# The numbers of replicas, and their drills.
 DUTIES: tuple[tuple[int, Callable[[Duties], None]], ...] = (
     (3, Duties.compare_on_time),
     (1, Duties.fail_often),

@@ -72,7 +72,7 @@ def stop_during_ticks(apps, site):
 
 @drill("rolling-restart")
 def close_from_a_tick(apps, site):
-    """A tick that closes its own member is cut off, and a warning follows if that goes on."""
+    """A tick that closes its own member is cut off, and a warning follows if that continues."""
 
     def close(app, tick):
         with app.within("H13", 4, "a close from a tick"):
