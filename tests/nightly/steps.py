@@ -10,6 +10,8 @@ from tests.recent import NO_CHANGES, ROOT
 PYTEST = "pytest -p tests.nightly.plugin"
 ONE_ELECTION = "--max-terms 1 --max-timeouts 1 --max-heartbeats 0 --max-crashes 0 --max-duplicates 0"
 SEEDS_PER_MINUTE = 75
+EXTREMES_PER_MINUTE = 20
+SEEDS_PER_EXTREME = 50
 HUNTS = 4
 BUGS_PER_HUNT = 6
 
@@ -36,6 +38,7 @@ class Step(NamedTuple):
 def steps(seed, count):
     """Return the steps of the night whose sweep has `count` seeds from `seed` on."""
     faults = f"QUORATE_FAULT_SECONDS=600 QUORATE_FAULT_SEED={seed}"
+    extremes = max(1, count // SEEDS_PER_EXTREME)
     return [
         # No journal: a test that depends on the order would pass if it were repeated alone.
         Step("shuffled", 5, f"pytest --tier fast -n auto --dist worksteal --random-order --random-order-seed={seed}"),
@@ -67,7 +70,7 @@ def steps(seed, count):
         _exploration("explore-diverged", f"{ONE_ELECTION} --max-commands 0 --past-terms 1 --max-states 20000000"),
         Step("reach", 35, "tests.reach"),  # keeps its own progress
         Step("mixed", count // SEEDS_PER_MINUTE + 1, f"tests.sweep mixed {seed} {count}", resumes=True),
-        Step("extreme", 50, f"tests.sweep extreme {seed} 1000", resumes=True),
+        Step("extreme", extremes // EXTREMES_PER_MINUTE + 1, f"tests.sweep extreme {seed} {extremes}", resumes=True),
         *_hunts(seed),
     ]
 
