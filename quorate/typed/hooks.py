@@ -84,6 +84,11 @@ class Hooks:
         """Apply a `CLOCK` entry, given as its payload and its log time."""
         self._replica.wall.set(*entry)
 
+    def foresee(self, payloads: Iterable[bytes]) -> None:
+        """Prepare to replay a log that has these `SCHEMA` entries; see `SchemaInForce.foresee`."""
+        if first := self.schema.foresee(payloads):
+            self._replica.start_from(self._machine, first)
+
     def change_schema(self, payload: bytes) -> bool:
         """See `Replica.change_schema`."""
         with holding(self._machine._typed.defaultdicts.lock), self._replica.replacing(self._machine):

@@ -310,11 +310,15 @@ class Replica:
             alarms = Alarms([(due_ms, encode_again(after, alarm, *call_of(before, alarm))) for due_ms, alarm in saved])
         if before.fit and after.fit:
             self._activate(machine, before.fit.pending - after.fit.pending, after)
-        if is_first_schema and after.schema and after.expects_switch and not self.has_history:
-            # A later release that replays the log must start from the defaults of the first.
-            fit = StateFit(StateShape(after.schema), machine._typed.extraction.schema)
-            _reset(machine, fit, fit.other_initials())
+        if is_first_schema and after.schema:
+            self.start_from(machine, after.schema)
         self.alarms = alarms
+
+    def start_from(self, machine: Replicated, first: Schema) -> None:
+        """Give an unused state the defaults of the first schema, from which a later release must replay the log."""
+        if self.schema.expects_switch and not self.has_history:
+            fit = StateFit(StateShape(first), machine._typed.extraction.schema)
+            _reset(machine, fit, fit.other_initials())
 
     def _activate(self, machine: Replicated, activated: set[Key], after: SchemaInForce) -> None:
         """Reset the fields that come into force: only members that had them early have written them."""

@@ -1,6 +1,7 @@
 """Scripted deploys that must take effect."""
 
 from dataclasses import replace
+from operator import attrgetter
 
 import pytest
 
@@ -81,6 +82,33 @@ def test_addition_is_accepted_after_a_crash_right_behind_the_first_schema():
         cluster.restart("n1")
 
         cluster.run_until(host.replay.is_verified)
+
+
+@pytest.mark.contract("T4", "T5")
+@pytest.mark.parametrize("last", ["schema.schema", "release.code"], ids=["schema", "switch"])
+def test_new_default_changes_no_value_after_a_crash_during_an_upgrade(last):
+    field = Part(2, "total", "total", 5)
+    before = Design((field,), (Part(1, "key", "key", None),), ())
+    names = before.compiled()
+    releases = Releases(names["Ledger"])
+    with Scenario(1, machine=releases, programs={"n1": 5}) as cluster:
+        host = cluster.host("n1")
+        host.failing_snapshots = 1.0
+        cluster.elect("n1")
+        cluster.run(2_000)  # the feature level rises
+        insert = names["Ledger"]._typed.calls["insert"].encode((names["Row"](key=1),), {})
+        cluster.expect_success(cluster.propose(payload=insert))
+        cluster.upgrade("n1", level=7)
+        cluster.run_until(lambda: attrgetter(last)(host.replay.typed))
+
+        cluster.crash("n1")
+        releases.classes["n1"] = replace(before, fields=(replace(field, default=6),)).compiled()["Ledger"]
+        host.failing_snapshots = 0.0
+        host.accepted = ()
+        cluster.restart("n1")
+        cluster.run_until(lambda: cluster.leader() is not None and not host.replay.why_not_ready())
+
+        assert host.machine.inner.total == 5
 
 
 @pytest.mark.contract("T5")

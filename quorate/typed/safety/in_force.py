@@ -165,18 +165,21 @@ class SchemaInForce:
     def _commands_with(self, key: Key) -> list[str]:
         return [name for owner, name in self.schema.roots(key) if owner == COMMANDS] if self.schema else []
 
-    def assume(self, plain: Any) -> None:
-        """Act like an earlier class, if this one only adds to it, until the log has a schema."""
-        fit = self._fit(Schema.of(plain), 1)
-        if self.schema is None and not fit.problems:
-            self.view = self.own.restricted(fit.restriction())
+    def assume(self, plain: Any) -> Schema | None:
+        """Act like an earlier class until the log has a schema, if this one fits it; if so, return its schema."""
+        earlier = Schema.of(plain)
+        fit = self._fit(earlier, 1)
+        if self.schema is not None or fit.problems:
+            return None
+        self.view = self.own.restricted(fit.restriction())
+        return earlier
 
-    def foresee(self, payloads: Iterable[bytes]) -> None:
-        """Assume the first schema in the stored log: the class that had it wrote the entries before it."""
+    def foresee(self, payloads: Iterable[bytes]) -> Schema | None:
+        """`assume` the first schema in the stored log: the class that had it wrote the entries before it."""
         with suppress(AttributeError, ValueError, TypeError, LookupError):  # every member ignores a malformed entry
             for _, _, plain, *_ in (each for each in map(_unpacked, payloads) if each[0] == ADOPT):
-                self.assume(plain)
-                return
+                return self.assume(plain)
+        return None
 
     # Commands and alarms
 

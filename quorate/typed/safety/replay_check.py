@@ -129,16 +129,7 @@ class ReplayCheck(MachineWrapper):
         self._last_noted = max((index for index, _ in self._noted()), default=0)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             typed.schema.accepts_any = True
-        # A power failure may have left only a note from before the first switch, when fewer edits were allowed.
-        if node.configuration.feature_level >= RELEASE_LEVEL:
-            typed.schema.expects_switch |= any(isinstance(each, Switch) for _, each in backwards(node.log))
-        if _SCHEMA in self._latest:
-            typed.check_schema(self._latest[_SCHEMA])
-        log = node.log
-        stored = map(log.entry, range(log.base_index + 1, log.last_index + 1))
-        changes = (each for each in stored if each.data[:1] == set_schema(b"") and each.kind == COMMAND)
-        schemas = [each.data[1:] for each in changes if self._level_at(each.index) >= SCHEMA_LEVEL]
-        typed.schema.foresee(schemas)
+        schemas = self._foresee_schemas()
         make_blank = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
         self.migration = Migration(node, sessions, partial(self._spare, make_blank, schemas))
         self._second: SecondReplay | None = None
@@ -158,6 +149,24 @@ class ReplayCheck(MachineWrapper):
         self._checksums.heal = self.healing.begin
         return self.rollout
 
+    def _foresee_schemas(self) -> list[bytes]:
+        """Check the class against the noted schema, prepare it for those in the stored log, and return these."""
+        typed = self.typed
+        log = self._node.log
+        stored = map(log.entry, range(log.base_index + 1, log.last_index + 1))
+        changes = [each for each in stored if each.data[:1] == set_schema(b"") and each.kind == COMMAND]
+        changes = [each for each in changes if self._level_at(each.index) >= SCHEMA_LEVEL]
+        # A power failure may have left only a note from before the first switch, when fewer edits were allowed.
+        if self._node.configuration.feature_level >= RELEASE_LEVEL:
+            typed.schema.expects_switch |= any(isinstance(each, Switch) for _, each in backwards(log))
+        if _SCHEMA in self._latest:
+            typed.check_schema(self._latest[_SCHEMA])
+        if changes and not log.base_index:  # the entries before the first schema follow the rules of its level
+            typed.schema.expects_switch |= self._level_at(changes[0].index) >= RELEASE_LEVEL
+        schemas = [each.data[1:] for each in changes]
+        typed.foresee(schemas)
+        return schemas
+
     def _level_at(self, index: int) -> int:
         return self._node.log.configurations.at(index).feature_level
 
@@ -166,7 +175,7 @@ class ReplayCheck(MachineWrapper):
         spare = make()
         spare.skipped = self.sessions.skipped
         spare.follow_levels(self._level_at)
-        spare.typed.schema.foresee(schemas)
+        spare.typed.foresee(schemas)
         return spare
 
     def _check_size(self) -> str:
