@@ -1,10 +1,11 @@
 """Polls all members continuously and records invariant violations."""
 
+import math
+
 import gevent
 
 LOOK_S = 0.1
-NEVER_BACK = ("term",)  # of one data directory
-NOT_BACK_WHILE_IT_RUNS = ("commit_index", "applied_index", "first_index")
+NOT_BACK_WHILE_IT_RUNS = ("term", "commit_index", "applied_index", "first_index")
 
 
 class Watcher:
@@ -20,6 +21,8 @@ class Watcher:
         self.latest = {}
         self._cluster = cluster
         self._pids = {}  # of the process that said so
+        self._log_ends = {}  # by term, the last index of its leader when that was first seen
+        self._synced_terms = {}  # by id and incarnation
         self._greenlet = gevent.spawn(self._run)
 
     def close(self):
@@ -30,12 +33,14 @@ class Watcher:
         id, term, before = status["id"], status["term"], self.latest.get(status["id"])
         if status["role"] == "leader":
             self.note_leader(id, term)
+            self._log_ends.setdefault(term, status["last_index"])
             if term >= max(self.leaders):
                 configuration = status["configuration"]
                 self._cluster.conditions.vote(() if configuration["outgoing"] else configuration["voters"])
-        if before is not None and before["incarnation"] == status["incarnation"]:
-            is_same_run = pid is not None and pid == self._pids[id]
-            names = NEVER_BACK + NOT_BACK_WHILE_IT_RUNS if is_same_run else NEVER_BACK
+        self._check_synced_term(status)
+        is_same_run = pid is not None and pid == self._pids.get(id)
+        if is_same_run and before["incarnation"] == status["incarnation"]:
+            names = NOT_BACK_WHILE_IT_RUNS
             if status["restoring"]:
                 names = [name for name in names if name != "applied_index"]  # which is 0 meanwhile
             for name in names:
@@ -43,6 +48,16 @@ class Watcher:
                     self.wrong.append(f"S6: the {name} of {id} went back from {before[name]} to {status[name]}")
         self.latest[id] = status
         self._pids[id] = pid
+
+    def _check_synced_term(self, status):
+        """A status shows a term before it is synced. It is once the member leads it, or has stored an entry of it."""
+        id, term = status["id"], status["term"]
+        disk = (id, status["incarnation"])
+        synced_term = self._synced_terms.get(disk, 0)
+        if term < synced_term:
+            self.wrong.append(f"S6: the term of {id} went back to {term}, although it had synced {synced_term}")
+        if status["role"] == "leader" or status["commit_index"] > self._log_ends.get(term, math.inf):
+            self._synced_terms[disk] = term
 
     def note_leader(self, id, term):
         known = self.leaders.setdefault(term, id)
