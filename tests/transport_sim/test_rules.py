@@ -17,6 +17,7 @@ from quorate.raft.messages import Append, ReadReply, VoteReply
 from quorate.raft.progress import Progress
 from quorate.raft.reads import ReadRounds, Reads
 from quorate.raft.reconfiguration import Reconfiguration
+from quorate.transport_sim.checks.pacing_rules import PacingRules
 from quorate.transport_sim.faults.malformed import deliver_malformed
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.edits import edit_method
@@ -97,7 +98,7 @@ def send_bad_input(cluster):
 
 
 BUGS = {
-    "R5: .* repeats an append": (leave_n2_behind, Progress.retry_lost, "repeats += 1", "repeats = 0"),
+    "R5: .* resends after": (leave_n2_behind, Progress.retry_lost, "repeats += 1", "repeats = 0"),
     "R4: .* ignores that the log": (leave_n2_behind, Progress.rejected, "min(next_index, prev_index)", "prev_index"),
     "E12: .* prefers n2": (leave_n2_behind, Transfers.best, "rank > best", "rank < best"),
     "L3: .* finds no successor": (leave_n2_behind, Transfers.best, "restoring is None", "restoring"),
@@ -135,3 +136,11 @@ def test_planted_bug_is_caught(monkeypatch, violation):
     edit_method(monkeypatch, *bug)
     with pytest.raises(InvariantError, match=violation):
         run(script)
+
+
+def test_missing_backoff_is_caught_without_the_pacing_rules(monkeypatch):
+    """They know the product's formula, and are suspended for a follower that has lost entries."""
+    monkeypatch.setattr(PacingRules, "on_response", lambda *_: None)
+    edit_method(monkeypatch, Progress.retry_lost, "repeats += 1", "repeats = 0")
+    with pytest.raises(InvariantError, match=r"R5: .* repeats an append"):
+        run(leave_n2_behind)
