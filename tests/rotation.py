@@ -41,6 +41,7 @@ class Scenario(NamedTuple):
 
 AWS = ("ops/terraform/",)
 CHART = ("ops/helm/", "quorate/kubernetes/")
+LONG_UPGRADES = "test_rolling or test_late_member or test_typed or test_membership"
 SCENARIOS = (
     Scenario(6, ("terraform",), AWS),
     Scenario(6, ("machines_aws",), AWS, "upgrade"),
@@ -65,8 +66,10 @@ SCENARIOS = (
     Scenario(5, ("transport_sim/test_many_seeds.py",)),
     Scenario(3, ("deploys",)),
     Scenario(3, ("windows",), ("quorate/system/",)),
-    Scenario(6, ("mutations",)),
-    Scenario(6, ("upgrade",)),
+    Scenario(6, ("mutations",), keywords="background"),
+    Scenario(6, ("mutations",), keywords="not background"),
+    Scenario(6, ("upgrade",), keywords=LONG_UPGRADES),
+    Scenario(6, ("upgrade",), keywords=f"not ({LONG_UPGRADES})"),
     Scenario(6, ("lives", "workers")),
     Scenario(6, ("transport_sim",), keywords="test_scenarios or test_simulation or test_storage_faults"),
     Scenario(4, ("cluster", "micropython", "nightly", "packaging")),

@@ -147,6 +147,7 @@ FURTHER_VARIANTS = {
 
 # By the beginning of a test's id. The test's own folder is an input too.
 BOARDS = ("raft/", "micro/", "examples/boards/", "tests/micro/", "tests/micropython/")
+PRODUCT = ("raft/", "actors/", "transport_zmq/", "micro/", "quorate/", "aliases/", "setup.cfg", "setup.py")
 INPUTS = {
     "django_app/test_servers.py": (
         "quorate/django/",
@@ -170,6 +171,14 @@ INPUTS = {
     "nightly/test_nightly.py::test_night_": ("setup.cfg",),
     "terraform/test_modules.py::test_checkov": ("ops/terraform/",),
     "terraform/test_modules.py::test_module_passes": ("ops/terraform/",),
+    "upgrade/": (
+        *PRODUCT,
+        "transport_sim/histories/",
+        "tests/daemon/",
+        "tests/member/",
+        "tests/micro/",
+        "tests/support/",
+    ),
     "upstream/test_limits.py": ("quorate/limits/", "quorate/client/store/", "raft/machines/"),
     "upstream/test_tasks.py": ("quorate/django/", "quorate/queues/"),
     "upstream/test_cache.py": ("quorate/django/cache/", "quorate/member/", "quorate/client/", "raft/machines/"),

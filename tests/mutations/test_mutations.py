@@ -11,13 +11,18 @@ RECORDS = remembered()
 
 def case(mutation):
     test, _ = recorded_test(mutation)
+    marks = []
     if mutation.test or test:
-        inputs = [(test or mutation.test).partition("::")[0], *(file for file, _, _ in mutation.edits)]
-        is_due = not test or has_changed(inputs)
-        return pytest.param(mutation, id=mutation.name, marks=[] if is_due else [pytest.mark.extended])
-    # A worker runs each seed once without a bug, so the bugs that share a seed share a worker.
-    group = pytest.mark.xdist_group(f"seed {RECORDS.get(mutation.name)}")
-    return pytest.param(mutation, id=mutation.name, marks=[pytest.mark.background, group])
+        catcher = (test or mutation.test).partition("::")[0]
+        is_recorded = bool(test)
+    else:
+        catcher = "transport_sim/"
+        is_recorded = mutation.name in RECORDS
+        # A worker runs each seed once without a bug, so the bugs that share a seed share a worker.
+        marks += [pytest.mark.background, pytest.mark.xdist_group(f"seed {RECORDS.get(mutation.name)}")]
+    if is_recorded and not has_changed([catcher, *(file for file, _, _ in mutation.edits)]):
+        marks.append(pytest.mark.extended)
+    return pytest.param(mutation, id=mutation.name, marks=marks)
 
 
 @pytest.mark.parametrize("mutation", [case(mutation) for mutation in MUTATIONS])
