@@ -7,6 +7,7 @@ nothing else happens, so a member that is wrongly rejected or unreachable never 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import permutations
 
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.machines.session_commands import MACHINE_LEVEL, plain, stamp
@@ -128,7 +129,7 @@ class Epilogue:
         self._recovery.converge()
         # The leadership transfer must fail, so that the new leader writes the last entry of the change itself.
         network, others = self._cluster.network, [host.id for host in self._cluster.hosts if host is not successor]
-        network.cut = {(a, b) for a in others for b in others}
+        network.cut = set(permutations(others, 2))
         known, disk = successor.node.log.configurations, successor.disk
         successor.change([Change(successor.id, REMOVED)], lambda error, index: None)
         self._wait(HEALING_TIMEOUTS, lambda: not known.newest.votes(successor.id) and disk.end[1] >= known.newest_index)
