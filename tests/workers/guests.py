@@ -159,6 +159,8 @@ class Guests(Workload):
         site = self.service.sites[process.attachment.member]
         if process.node.has_replayed and site.runtime is not None and site.runtime.node.current_ms is not None:
             least_s = (site.host.now_ms - site.runtime.node.current_ms) / 1000
+            if Exemption.CLOCK_SET_BACK.covers(set_back_ms := guest.site.host.clock.set_back_ms):
+                least_s -= set_back_ms / 1000
             if process.staleness_s is not None and process.staleness_s < least_s - 0.002:  # both clocks round
                 raise InvariantError("H9", f"{guest} is {least_s} s stale, and reports {process.staleness_s}")
 
