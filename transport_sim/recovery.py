@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection
 from math import ceil, log
+from typing import cast
 
 from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
+from quorate.raft.members.state_transfer import StateChunk, StateFetch
 from quorate.transport_sim.checks.quorums import is_quorum, voter_sets_of
 from quorate.transport_sim.workloads.hostile_client import HostileClient
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -155,7 +157,7 @@ class Recovery:
         cluster = self._cluster
         scheduler, audit = cluster.scheduler, cluster.audit
         latest_us = scheduler.now_us + MAX_RECOVERY_S * 1_000_000
-        reached: list[tuple[int, int, int]] = []
+        reached: list[tuple[int, ...]] = []
         while not scheduler.run_until(scheduler.now_us + ANSWER_TIMEOUTS * self._timeout_us, audit.owes_nothing):
             before, reached = reached, [_reached(host) for host in cluster.hosts]
             if reached == before or scheduler.now_us > latest_us:
@@ -235,7 +237,7 @@ class Recovery:
         # A lost request or answer is sent again after an election timeout.
         standstill_timeouts = max(standstill_timeouts, self._tries(2))
         latest_us = scheduler.now_us + MAX_RECOVERY_S * 1_000_000
-        reached: list[tuple[int, int, int]] = []
+        reached: list[tuple[int, ...]] = []
         while not scheduler.run_until(scheduler.now_us + standstill_timeouts * self._timeout_us, done):
             before, reached = reached, [_reached(host, backlog) for host in cluster.hosts]
             text = complaint if isinstance(complaint, str) else complaint()
@@ -288,10 +290,10 @@ def _described(host: Host) -> str:
     return f"{host.id} ({type(host.machine.inner).__name__}, {state})"
 
 
-def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:
+def _reached(host: Host, backlog: int | None = None) -> tuple[int, ...]:
     """Return progress counters that change whenever a node advances, up to the log index `backlog`."""
     if not host.starts:
-        return 0, 0, 0
+        return 0, 0, 0, 0
     node = host.node
     download = node.snapshots.download
     downloaded = download.size_bytes if download is not None else 0
@@ -299,7 +301,9 @@ def _reached(host: Host, backlog: int | None = None) -> tuple[int, int, int]:
     durable, applied = node.log.durable_index, node.log.applied_index
     if backlog is not None:
         durable, applied = min(durable, backlog), min(applied, backlog)
-    return durable, applied if restoring is None else restoring.taken_bytes, downloaded
+    fetch = cast("StateFetch | None", node.extensions.get(StateChunk))
+    fetched = fetch.stored if fetch is not None and Exemption.INSTALLING.covers(fetch.stored) else 0
+    return durable, applied if restoring is None else restoring.taken_bytes, downloaded, fetched
 
 
 def _check_outcomes(host: Host, clients: Collection[Ledger], at_most_once: Collection[bytes]) -> None:
