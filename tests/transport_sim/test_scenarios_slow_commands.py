@@ -3,6 +3,7 @@
 import pytest
 
 from quorate import Machine, command
+from quorate.raft.driver.actor import Tick
 from quorate.raft.driver.backlog import FIRST_WINDOW
 from quorate.raft.driver.requests import ProposeAll
 from quorate.raft.errors import NotLeader, OutcomeUnknown, Overloaded
@@ -18,8 +19,7 @@ def slow_down(cluster, id, milliseconds):
     apply = host.machine.apply
 
     def slow_apply(command):
-        host.pause(1000 * milliseconds)
-        host.clock.ahead_us += 1000 * milliseconds
+        host.spend(1000 * milliseconds)
         return apply(command)
 
     def undo():
@@ -179,3 +179,22 @@ def test_replay_is_bounded_by_time_unless_thresholds_are_explicit(growth_percent
         assert max(replays) in longest
         assert cluster.host("n2").snapshot_index == 0
         speed_up()
+
+
+@pytest.mark.contract("H7")
+def test_heartbeat_of_a_slow_batch_does_not_arrive_before_it_is_sent():
+    with Scenario(3, election_timeout_ms=1000) as cluster:
+        cluster.elect("n1")
+        cluster.run(10)
+        leader = cluster.node("n1").leading
+        last_round = leader.round
+        heard_ms = cluster.node("n2").role.heard_ms
+
+        cluster.host("n1").tell(Tick())
+        cluster.host("n1").spend(400_000)
+        cluster.run(390)
+
+        assert leader.round == last_round + 1
+        assert cluster.node("n2").role.heard_ms == heard_ms
+        cluster.run(20)
+        assert cluster.node("n2").role.heard_ms > heard_ms

@@ -298,9 +298,10 @@ class Host:
         return SimSlicer(self._slices, self._world.setting)
 
     def abandon_work(self) -> None:
-        """Abandon the restore or the sliced work of a node that no longer runs."""
+        """Abandon the restore, the sliced work or the slow batch of a node that no longer runs."""
         self.restorer.close()
         self.slicer.close()
+        self.clock.busy_until_us = 0
 
     def run(self, actor: SimActor, stack: MachineStack) -> None:
         """Start a node that was built from this host's parts, and put it under the checks."""
@@ -451,12 +452,17 @@ class Host:
 
     def pause(self, duration_us: int) -> None:
         """Suspend the node, as in a long garbage collection; its clock keeps running."""
-        self.paused_until_us = self._world.scheduler.now_us + duration_us
+        self.paused_until_us = max(self._world.scheduler.now_us + duration_us, self.clock.busy_until_us)
         if duration_us:
             self.notice("pause")
         self.changes += 1
         if self._world.trace is not None:
             self._world.trace.record("pause", node=self.id, until=self.paused_until_us)
+
+    def spend(self, duration_us: int) -> None:
+        """Let time pass within a batch. Whatever the node sends afterwards leaves that much later."""
+        self.clock.busy_until_us = self.clock.true_us + duration_us
+        self.pause(self.clock.busy_until_us - self._world.scheduler.now_us)
 
     @property
     def is_paused(self) -> bool:
@@ -589,7 +595,7 @@ class Host:
             world.audit.sent(self, receiver, message)
             self.notice(message, receiver)
         world.record(self.id, messages)
-        world.network.send(self.id, messages)
+        world.network.send(self.id, messages, self.clock.true_us - world.scheduler.now_us)
 
     def observe(self, event: events.Event) -> None:
         """Forward a node's event. The checker does not rely on events; it inspects the node directly."""
@@ -644,7 +650,6 @@ class Host:
         return self.is_overloaded or self._lateness.strikes("busy", self._world.setting.busy)
 
     def turn_ended(self) -> None:
-        self.clock.ahead_us = 0
         now = self.node.now
         if now < self._latest_ms:
             raise InvariantError("E9", f"time went back from {self._latest_ms} to {now} ms on {self.id}")
@@ -673,8 +678,7 @@ class Host:
         if lasts_us and self.machine.typed is not None:
             self.slicer.linger(lasts_us // 1000)
         elif lasts_us:
-            self.pause(lasts_us)
-            self.clock.ahead_us = lasts_us
+            self.spend(lasts_us)
         setting = self._world.setting
         probability = setting.failing_snapshots if self.failing_snapshots is None else self.failing_snapshots
         if Exemption.BOARD.covers(setting.boards) or not rng.strikes("failing-snapshot", probability):

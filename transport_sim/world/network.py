@@ -137,7 +137,8 @@ class Network:
         for link in links:
             self.history[link].change(self._scheduler.now_us)
 
-    def send(self, sender: str, messages: Iterable[tuple[str, Message]]) -> None:
+    def send(self, sender: str, messages: Iterable[tuple[str, Message]], after_us: int = 0) -> None:
+        """Send messages. They leave after the time that their batch has spent so far."""
         network_conditions = self.network_conditions
         for receiver, message in messages:
             if self.filter is not None and not self.filter(sender, receiver, message):
@@ -158,14 +159,13 @@ class Network:
                 self.on_fault("drop", link)
                 self._lose(link, id, "loss")
                 continue
-            self._carry(link, message, id, network_conditions.reorder)
+            self._carry(link, message, id, network_conditions.reorder, after_us)
             if network_conditions.duplicate and rng.strikes("duplicate", self._duplicate_of(message)):
                 self.on_fault("duplicate", link)
                 if self.trace is not None:
                     self.trace.record("duplicate", node=sender, to=receiver, id=id)
-                self._carry(
-                    link, message, id, max(network_conditions.reorder, STRAY) if network_conditions.reorder else 0.0
-                )
+                reorder = max(network_conditions.reorder, STRAY) if network_conditions.reorder else 0.0
+                self._carry(link, message, id, reorder, after_us)
 
     def _duplicate_of(self, message: Message) -> float:
         duplicate = self.network_conditions.duplicate
@@ -181,10 +181,11 @@ class Network:
             self.trace.record("send", node=link[0], to=link[1], id=self._sent, message=message)
         return self._sent
 
-    def _carry(self, link: tuple[str, str], message: Message, id: int, reorder: float) -> None:
+    def _carry(self, link: tuple[str, str], message: Message, id: int, reorder: float, after_us: int = 0) -> None:
         network_conditions = self.network_conditions
         rng = self._rng_of(link)
-        arrival = self._scheduler.now_us + rng.long_tailed(network_conditions.least_us, network_conditions.usual_us)
+        sent_us = self._scheduler.now_us + after_us
+        arrival = sent_us + rng.long_tailed(network_conditions.least_us, network_conditions.usual_us)
         history = self.history[link]
         late_us = rng.between(0, network_conditions.late_us) if network_conditions.reorder else 0
         if reorder and rng.strikes("reorder", reorder):

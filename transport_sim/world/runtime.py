@@ -193,7 +193,7 @@ class SimClock:
         drift_ppm: clock drift in parts per million; positive runs fast.
 
     Attributes:
-        ahead_us: the time spent in the current batch; virtual time catches up afterwards.
+        busy_until_us: when the latest slow batch ends. The host's time is already there, and the scheduler catches up.
         set_back_ms: the sum of all backward jumps, rounded up.
     """
 
@@ -201,13 +201,13 @@ class SimClock:
         self._scheduler = scheduler
         self._offset_us = offset_us
         self._rate_ppm = 1_000_000 + drift_ppm
-        self.ahead_us = 0
+        self.busy_until_us = 0
         self.set_back_ms = 0
 
     @property
     def true_us(self) -> int:
-        """The virtual time, which only checks may know."""
-        return self._scheduler.now_us
+        """The virtual time on this host, which only checks may know."""
+        return max(self._scheduler.now_us, self.busy_until_us)
 
     def jump(self, by_us: int) -> None:
         """Make the clock jump forward or back, but never below 0."""
@@ -215,7 +215,10 @@ class SimClock:
         self.set_back_ms -= min(by_us, 0) // 1000
 
     def now_ms(self) -> int:
-        return ((self._scheduler.now_us + self.ahead_us) * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
+        true_us = self._scheduler.now_us
+        if true_us < self.busy_until_us:  # quicker than the property, on the simulator's hottest path
+            true_us = self.busy_until_us
+        return (true_us * self._rate_ppm // 1_000_000 + self._offset_us) // 1000
 
     def lasts_us(self, milliseconds: int) -> int:
         """Return how much virtual time passes while the clock advances by `milliseconds`."""

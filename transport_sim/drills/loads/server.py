@@ -131,8 +131,7 @@ class Server:
     def _spend(self, milliseconds: int) -> None:
         if milliseconds:
             self._spent_ms += milliseconds
-            self.host.clock.ahead_us += 1000 * milliseconds
-            self.host.pause(self.host.clock.ahead_us)
+            self.host.spend(1000 * milliseconds)
 
     def _end_batch(self) -> None:
         if self._is_locked:
