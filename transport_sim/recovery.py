@@ -239,7 +239,7 @@ class Recovery:
         latest_us = scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         reached: list[tuple[int, ...]] = []
         while not scheduler.run_until(scheduler.now_us + standstill_timeouts * self._timeout_us, done):
-            before, reached = reached, [_reached(host, backlog) for host in cluster.hosts]
+            before, reached = reached, [(*_reached(host, backlog), _stored_states(host)) for host in cluster.hosts]
             text = complaint if isinstance(complaint, str) else complaint()
             if reached == before:
                 raise InvariantError(
@@ -293,7 +293,7 @@ def _described(host: Host) -> str:
 def _reached(host: Host, backlog: int | None = None) -> tuple[int, ...]:
     """Return progress counters that change whenever a node advances, up to the log index `backlog`."""
     if not host.starts:
-        return 0, 0, 0, 0
+        return 0, 0, 0
     node = host.node
     download = node.snapshots.download
     downloaded = download.size_bytes if download is not None else 0
@@ -301,9 +301,13 @@ def _reached(host: Host, backlog: int | None = None) -> tuple[int, ...]:
     durable, applied = node.log.durable_index, node.log.applied_index
     if backlog is not None:
         durable, applied = min(durable, backlog), min(applied, backlog)
-    fetch = cast("StateFetch | None", node.extensions.get(StateChunk))
-    fetched = fetch.stored if fetch is not None and Exemption.INSTALLING.covers(fetch.stored) else 0
-    return durable, applied if restoring is None else restoring.taken_bytes, downloaded, fetched
+    return durable, applied if restoring is None else restoring.taken_bytes, downloaded
+
+
+def _stored_states(host: Host) -> int:
+    """Return how many states a member has fetched for a switch of code."""
+    fetch = cast("StateFetch | None", host.node.extensions.get(StateChunk)) if host.starts else None
+    return fetch.stored if fetch is not None and Exemption.INSTALLING.covers(fetch.stored) else 0
 
 
 def _check_outcomes(host: Host, clients: Collection[Ledger], at_most_once: Collection[bytes]) -> None:
