@@ -320,11 +320,12 @@ class Lives(Life):
 
         self.expect("M18", "every member is a ready voter", has_all)
         self.seen["lives with auto in which every member ends as a voter"] += 1
-        acknowledged = list(self.acknowledged[cluster])
-        self.run(E)
-        for id in able:
-            if not {*acknowledged} <= {*self.host(id).machine.commands}:
-                raise InvariantError("S5", f"{id} lacks an acknowledged write")
+        acknowledged = set(self.acknowledged[cluster])
+
+        def have_applied():
+            return all(acknowledged <= {*self.host(id).machine.commands} for id in able)
+
+        self.expect("S5", "every member has applied the acknowledged writes", have_applied)
 
     def _unblock_joiners(self, leader):
         """Follow the advice of members that wait for a voter that is gone, unless the leader may remove it itself."""
