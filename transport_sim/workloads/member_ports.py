@@ -179,7 +179,7 @@ class _Clock:
         self._latest_ms = 0
 
     def now_ms(self) -> int:
-        self._latest_ms = max(self._latest_ms, self._host.now_ms)
+        self._latest_ms = max(self._latest_ms, self._host.clock.now_ms())
         return self._latest_ms
 
 

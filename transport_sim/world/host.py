@@ -179,7 +179,8 @@ class Host:
 
     @property
     def now_ms(self) -> int:
-        return self.clock.now_ms()
+        """The host's clock, without the time that the current batch has spent."""
+        return self.clock.reading_ms(self._world.scheduler.now_us)
 
     @property
     def feature_level(self) -> int:
