@@ -85,9 +85,8 @@ class Hooks:
         self._replica.wall.set(*entry)
 
     def foresee(self, payloads: Iterable[bytes]) -> None:
-        """Prepare to replay a log that has these `SCHEMA` entries; see `SchemaInForce.foresee`."""
-        if first := self.schema.foresee(payloads):
-            self._replica.start_from(self._machine, first)
+        """Prepare to replay a log that has these `SCHEMA` entries; see `Replica.foresee`."""
+        self._replica.foresee(self._machine, payloads)
 
     def change_schema(self, payload: bytes) -> bool:
         """See `Replica.change_schema`."""

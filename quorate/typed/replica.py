@@ -110,6 +110,7 @@ class Replica:
         self._unfit_alarms: dict[Alarm, _UnfitAlarm] = {}
         self._foreign_calls: dict[str, int] = {}  # the last index at which each method ran while not in force
         self._warned: set[str] = set()
+        self._unforeseen: tuple[Specification, dict[str, Any]] | None = None  # what `foresee` has replaced
 
     def apply(self, machine: Replicated, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
@@ -311,10 +312,23 @@ class Replica:
         if before.fit and after.fit:
             self._activate(machine, before.fit.pending - after.fit.pending, after)
         if is_first_schema and after.schema:
-            self.start_from(machine, after.schema)
+            self._start_from(machine, after.schema)
         self.alarms = alarms
 
-    def start_from(self, machine: Replicated, first: Schema) -> None:
+    def foresee(self, machine: Replicated, payloads: Iterable[bytes]) -> None:
+        """Act like the class that wrote the first of these `SCHEMA` entries. An earlier call is undone first."""
+        fields = vars(machine)
+        if self._unforeseen is not None:
+            self.schema.view, own_defaults = self._unforeseen
+            if not self.has_history:
+                fields.update(own_defaults)
+        view = self.schema.view
+        before = dict(fields)
+        if first := self.schema.foresee(payloads):
+            self._start_from(machine, first)
+        self._unforeseen = view, {name: value for name, value in before.items() if fields[name] is not value}
+
+    def _start_from(self, machine: Replicated, first: Schema) -> None:
         """Give an unused state the defaults of the first schema, from which a later release must replay the log."""
         if self.schema.expects_switch and not self.has_history:
             fit = StateFit(StateShape(first), machine._typed.extraction.schema)

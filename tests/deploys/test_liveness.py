@@ -6,7 +6,10 @@ from operator import attrgetter
 import pytest
 
 from quorate import Simulation
+from quorate.raft.entries import COMMAND
+from quorate.raft.machines.session_commands import SCHEMA
 from quorate.raft.members.schema_changes import SchemaNote
+from quorate.raft.messages import Append
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.bank import Extended, First, Migrated
 from quorate.transport_sim.world.application import Application
@@ -109,6 +112,39 @@ def test_new_default_changes_no_value_after_a_crash_during_an_upgrade(last):
         cluster.run_until(lambda: cluster.leader() is not None and not host.replay.why_not_ready())
 
         assert host.machine.inner.total == 5
+
+
+def has_schema(entries):
+    return any(each.kind == COMMAND and each.data[0] == SCHEMA for each in entries)
+
+
+@pytest.mark.contract("T4", "S5")
+@pytest.mark.parametrize("is_used_at_once", [False, True], ids=["idle", "used"])
+def test_first_schema_that_is_truncated_leaves_no_trace(is_used_at_once):
+    field = Part(2, "total", "total", 5)
+    before = Design((field,), (Part(1, "key", "key", None),), ())
+    names = replace(before, fields=(replace(field, default=6),)).compiled()
+    releases = Releases(before.compiled()["Ledger"])
+    with Scenario(3, machine=releases) as cluster:
+        lost = cluster.drop(Append, matches=lambda append: has_schema(append.entries))
+        cluster.elect("n1")
+        log = cluster.node("n1").log
+        cluster.run_until(lambda: has_schema([log.entry(log.durable_index)]))
+        cluster.crash(*IDS)
+        cluster.release(lost)
+        for id in IDS:
+            releases.classes[id] = names["Ledger"]
+            cluster.host(id).accepted = ()
+        cluster.restart("n2", "n3")
+        cluster.elect("n2")
+        if is_used_at_once:
+            insert = names["Ledger"]._typed.calls["insert"].encode((names["Row"](key=1),), {})
+            cluster.expect_success(cluster.propose(payload=insert))
+
+        cluster.restart("n1")
+        cluster.run_until(lambda: not cluster.host("n1").replay.why_not_ready())
+
+        assert [cluster.host(id).machine.inner.total for id in IDS] == [6, 6, 6]
 
 
 @pytest.mark.contract("T5")

@@ -129,14 +129,14 @@ class ReplayCheck(MachineWrapper):
         self._last_noted = max((index for index, _ in self._noted()), default=0)
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             typed.schema.accepts_any = True
-        schemas = self._foresee_schemas()
+        self._stored_schemas = self._foresee_schemas()
         make_blank = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
-        self.migration = Migration(node, sessions, partial(self._spare, make_blank, schemas))
+        self.migration = Migration(node, sessions, partial(self._spare, make_blank))
         self._second: SecondReplay | None = None
         newest = node.snapshots.newest
         if max(self._expected, default=0) > (0 if newest is None else newest.index):
             make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
-            self._second = SecondReplay(partial(self._spare, make_spare, schemas))
+            self._second = SecondReplay(partial(self._spare, make_spare))
         self.is_replaying = True
         self.oversize = self._check_size()
         self.sessions.on_digest = self._note_digest
@@ -149,7 +149,7 @@ class ReplayCheck(MachineWrapper):
         self._checksums.heal = self.healing.begin
         return self.rollout
 
-    def _foresee_schemas(self) -> list[bytes]:
+    def _foresee_schemas(self) -> list[Entry]:
         """Check the class against the noted schema, prepare it for those in the stored log, and return these."""
         typed = self.typed
         log = self._node.log
@@ -163,19 +163,31 @@ class ReplayCheck(MachineWrapper):
             typed.check_schema(self._latest[_SCHEMA])
         if changes and not log.base_index:  # the entries before the first schema follow the rules of its level
             typed.schema.expects_switch |= self._level_at(changes[0].index) >= RELEASE_LEVEL
-        schemas = [each.data[1:] for each in changes]
-        typed.foresee(schemas)
-        return schemas
+        typed.foresee(_payloads(changes))
+        return changes
+
+    def _is_misled(self) -> bool:
+        """Whether the replica may have foreseen a first schema that a leader has since truncated."""
+        if not (self.is_replaying and self._stored_schemas) or self.typed.schema.schema is not None:
+            return False
+        last = self._stored_schemas[-1]
+        return self._node.log.term_at(last.index) != last.term
+
+    def _follow_truncation(self) -> None:
+        if self._is_misled():
+            log = self._node.log
+            self._stored_schemas = [each for each in self._stored_schemas if log.term_at(each.index) == each.term]
+            self.typed.foresee(_payloads(self._stored_schemas))
 
     def _level_at(self, index: int) -> int:
         return self._node.log.configurations.at(index).feature_level
 
-    def _spare(self, make: Callable[[], Any], schemas: list[bytes]) -> Any:
+    def _spare(self, make: Callable[[], Any]) -> Any:
         """Return a replica that reads the log as this member's does."""
         spare = make()
         spare.skipped = self.sessions.skipped
         spare.follow_levels(self._level_at)
-        spare.typed.foresee(schemas)
+        spare.typed.foresee(_payloads(self._stored_schemas))
         return spare
 
     def _check_size(self) -> str:
@@ -206,6 +218,7 @@ class ReplayCheck(MachineWrapper):
         Raises:
             ReplayDiffers: the result or the state contradicts the notes, and the user has not accepted that.
         """
+        self._follow_truncation()
         count = len(self._unwritten)
         reply = self._apply(entry)
         outcomes = self._unwritten[count:]  # several, if `first_machine` starts over
@@ -354,7 +367,7 @@ class ReplayCheck(MachineWrapper):
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
         if self.sessions.may_start_over(self._level_at(self._node.log.applied_index)):
             return False
-        if not self._release.is_certain:
+        if not self._release.is_certain or self._is_misled():
             return False
         return self.is_verified() and self._may_write_state() and not (is_extra and self._has_skipped)
 
@@ -528,6 +541,7 @@ class ReplayCheck(MachineWrapper):
     def _end_replay(self) -> None:
         if self._release.contradiction is not None and not self._release.code:  # the first switch was truncated
             raise ReplayDiffers(self.typed.name, *self._release.contradiction)
+        self._follow_truncation()
         self.migration.check()
         if self._second is not None:
             self._second.discard()
@@ -576,6 +590,10 @@ class ReplayCheck(MachineWrapper):
         node = self._node
         can_rise = node.configuration.feature_level < node.config.feature_level
         node.features.is_held = can_rise and (self._has_skipped or bool(self.oversize) or not self._is_saveable)
+
+
+def _payloads(entries: Iterable[Entry]) -> list[bytes]:
+    return [each.data[1:] for each in entries]
 
 
 def _framed(note: bytes) -> bytes:
