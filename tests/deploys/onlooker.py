@@ -101,7 +101,8 @@ class Onlooker:
     def _note_faults(self):
         service = self._service
         now_s = service.now_s()
-        for link in service.network.cut:
+        held = [link for hold in service.network.holds if hold.kind != "duplicate" for link in hold.links]
+        for link in [*service.network.cut, *held]:
             self._broken_s[frozenset(link)] = now_s
         for host in service.cluster.hosts:
             if host.actor is None or host.is_paused or service.network.network_conditions.drop:
