@@ -225,7 +225,9 @@ class Jobs(Workload):
                 raise InvariantError("H8", f"{worker} gets the token {token} after {user} had {used}")
         with suppress(QuorateError):
             replica = worker.process.replica()
-            if worker.process.node.applied_index < token or (type(replica) is Copy and replica.index < token):
+            # The owner's view shows 0 during a transfer of the state, which leaves the state in memory as it is.
+            node = site.host.node.log if site.holder is worker else worker.process.node
+            if node.applied_index < token or (type(replica) is Copy and replica.index < token):
                 raise InvariantError("H6", f"{worker} starts a job on a state from before its tenure")
         for other, (_, began_s, launches) in self._running.items():
             # The limits of H12: the other was silent, or a frozen owner has kept it from attaching.
