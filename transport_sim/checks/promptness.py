@@ -89,7 +89,7 @@ class Promptness:
             if replicated_us > before.since_us + CALM_TIMEOUTS * self._conditions.timeout_us:
                 raise InvariantError("P3", f"{leader.id} keeps replicating to {host.id}, which has everything")
             return
-        if host.is_witness:
+        if Exemption.IRREGULAR_FOLLOWER.covers(host.is_witness):
             return  # it gets entries only on demand (M8)
         last, commit = before.offered
         if not leader.node.configuration.votes(host.id) and leader.node.log.term_at(commit) != leader.node.term:

@@ -71,7 +71,7 @@ class Stability:
         """Whether a host may have raised its term with pre-votes from before the election, or before its own pause."""
         conditions = self._conditions
         since_us = conditions.now_us - conditions.timeout_us
-        if self._elected_us > since_us:
+        if Exemption.TROUBLED_LEADER.covers(self._elected_us > since_us):
             return True
         links = [link for host in conditions.hosts for link in conditions.links(host, rival)]
         has_followed = conditions.claimed_us(leader, [rival]) > self._elected_us

@@ -19,7 +19,7 @@ class Exemption(Enum):
     SPLIT_CLUSTER = "progress and recovery, where the members may have formed a second cluster"
     ENDLESS_LOSS = "message loss, late in a long recovery and while a divergence awaits detection"
     INSTALLING = "the report of a stuck follower, and the limit on a stall in a recovery, while states are installed"
-    IRREGULAR_FOLLOWER = "the report of a stuck witness, and the report and pacing of a follower that lost entries"
+    IRREGULAR_FOLLOWER = "prompt appends and stuck reports for a witness; reports and pacing after lost entries"
     LAST_MAJORITY = "the loss of a disk that the majority needs"
     BOOTSTRAP = "lost disks and edited peers before the first commit, or else the check for a second cluster"
     HIDDEN_CLUSTER = "empty members that cannot find the cluster, or else the check for a second cluster"
