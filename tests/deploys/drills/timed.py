@@ -130,7 +130,14 @@ class Handovers(TimedDrills):
     snapshot_entries = 6
 
     def _drills(self):
-        return [self._elect_canary, self._silence_source, self._roll_back_field, self._digest_slowly, self._keep_busy]
+        return [
+            self._elect_canary,
+            self._silence_source,
+            self._roll_back_field,
+            self._digest_slowly,
+            self._differ_at_fence,
+            self._keep_busy,
+        ]
 
     def _elect_canary(self, leader, canary, other):
         """It hands the leadership back, even while it fetches. If that keeps failing, its own code takes over."""
@@ -193,6 +200,15 @@ class Handovers(TimedDrills):
             self._start(second, release)
             self._await_fence(timeouts=6)
             self._within(PROMPT, "a switch after a slow digest", self._is_in_force(release))
+        return release
+
+    def _differ_at_fence(self, leader, first, second):
+        """Only the seal of the fence shows that a canary's state is wrong, so it must fetch one before it takes over."""
+        release = self._deploy_certain(first, self._edited("tip"))
+        with patch.object(SnapshotScheduler, "is_short", lambda _: False):  # no routine seals
+            self._call("tip")
+            self._start(second, release)
+            self._within(SOON, "a switch to replicas whose states are wrong", self._is_in_force(release))
         return release
 
     def _keep_busy(self, leader, canary, other):
