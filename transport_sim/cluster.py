@@ -43,6 +43,9 @@ from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.scheduler import Scheduler
 
 _MARSHAL_VERSION = 2  # later ones depend on which objects are shared
+_DIGEST_BATCH = 200  # values; hashing each by itself costs several times as much
+
+_plain_entry = attrgetter("index", "term", "kind", "data", "stamp_ms")
 
 
 class Cluster:
@@ -90,6 +93,7 @@ class Cluster:
         self.witness_degraded = 0
         self._degraded: set[str] = set()
         self._digest = hashlib.blake2b(digest_size=16)
+        self._undigested: list[object] = []
         config = setting.config
         self.timeout_us = config.election_timeout_ms * 1000
         longest_pause_ms = config.quiescent_timeouts * config.election_timeout_ms
@@ -197,26 +201,30 @@ class Cluster:
 
     def record(self, *what: object) -> None:
         """Add an event to the run's digest, the hash by which replays are compared."""
-        self._digest.update(repr((self.scheduler.now_us, what)).encode())
+        self._undigested.append(repr((self.scheduler.now_us, what)))
 
     def _record_sent(self, sender: str, messages: list[tuple[str, Message]]) -> None:
-        sent: list[object] = [self.scheduler.now_us, sender]
+        sent = self._undigested
+        sent += self.scheduler.now_us, sender
         last = None
         for receiver, message in messages:
             sent.append(receiver)
             if message is not last:  # followers often get the same one
                 last = message
                 sent.append(_getter(message.FIELDS)(message))
-        self._digest.update(marshal.dumps(sent, _MARSHAL_VERSION))
+
+    def _update_digest(self) -> None:
+        self._digest.update(marshal.dumps(self._undigested, _MARSHAL_VERSION))
+        self._undigested.clear()
 
     def final_digest(self) -> str:
         """Add every log's final entries to the run's digest, and return the digest."""
         for host in self.hosts:
-            for entry in host.disk.entries:
-                self.record(host.id, entry)
+            self._undigested += host.id, *map(_plain_entry, host.disk.entries)
             if host.starts:
                 self.record(host.id, host.machine.commands)
         self.record(sorted(self.faults.items()), self.scheduler.events)
+        self._update_digest()
         return self._digest.hexdigest()
 
     def forget_history(self, stopped: Callable[[str, Exception], None]) -> None:
@@ -289,7 +297,9 @@ class Cluster:
             self.witness_degraded += 1
         indexes = log.last_index, log.commit_index, log.applied_index, log.durable_index
         state = self.scheduler.now_us, host.id, node.term, node.vote, node.role.name, node.role.leader, indexes
-        self._digest.update(marshal.dumps(state, _MARSHAL_VERSION))
+        self._undigested.append(state)
+        if len(self._undigested) > _DIGEST_BATCH:
+            self._update_digest()
 
 
 class _Unchecked:
@@ -306,7 +316,6 @@ class _Unchecked:
 def _getter(fields: tuple[str, ...]) -> Callable[[Any], object]:
     """Return a function that reduces a message to plain values, which are much quicker to hash than its `repr`."""
     plain = attrgetter("__class__.__name__", "incarnation", "cluster", *sorted({*fields} - {"entries", "snapshot"}))
-    of_entry = attrgetter("index", "term", "kind", "data", "stamp_ms")
     if "entries" in fields:
-        return lambda message: (plain(message), *map(of_entry, message.entries))
+        return lambda message: (plain(message), *map(_plain_entry, message.entries))
     return (lambda message: (plain(message), repr(message.snapshot))) if "snapshot" in fields else plain

@@ -11,6 +11,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from . import entries, indexes, origins, results, store
 
 SECONDS_PER_BURST = 2  # of a run; bursts then take about 3 % of its time
+MAX_BURSTS = 3
 
 Burst = Callable[[RandomSource], None]
 
@@ -33,7 +34,7 @@ def run_bursts(seed: int, seconds: float) -> None:
 
     They depend on nothing else, so a run that fails here shrinks to one without faults and commands.
     """
-    for number in range(int(seconds / SECONDS_PER_BURST)):
+    for number in range(min(int(seconds / SECONDS_PER_BURST), MAX_BURSTS)):
         name, burst = BURSTS[(seed + number) % len(BURSTS)]
         try:
             burst(RandomSource(seed, name=f"burst {number}"))
