@@ -203,7 +203,7 @@ class Handovers(TimedDrills):
         return release
 
     def _differ_at_fence(self, leader, first, second):
-        """Only the seal of the fence shows that a canary's state is wrong, so it must fetch one before it takes over."""
+        """Only the seal of the fence shows that a canary's state is wrong, so it fetches one before it takes over."""
         release = self._deploy_certain(first, self._edited("tip"))
         with patch.object(SnapshotScheduler, "is_short", lambda _: False):  # no routine seals
             self._call("tip")
