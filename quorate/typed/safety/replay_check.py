@@ -367,7 +367,9 @@ class ReplayCheck(MachineWrapper):
         """Whether a snapshot is safe. It would make the effects of a class that may yet be refused permanent."""
         if self.sessions.may_start_over(self._level_at(self._node.log.applied_index)):
             return False
-        if not self._release.is_certain or self._is_misled():
+        if not self._release.is_certain:
+            return False
+        if self._is_misled():
             return False
         return self.is_verified() and self._may_write_state() and not (is_extra and self._has_skipped)
 
