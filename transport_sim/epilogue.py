@@ -15,7 +15,8 @@ from quorate.raft.members.state_comparison import PROMPT_LEVEL
 from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
-from quorate.transport_sim.world.host import Host, Reply
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.watchers import Reply
 
 from .cluster import Cluster
 from .faults import partitions

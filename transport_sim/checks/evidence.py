@@ -10,7 +10,8 @@ from collections.abc import Callable, Sequence
 from quorate.raft.driver.requests import LEASE
 from quorate.raft.messages import Message, ReadReply
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.host import Host, Reply
+from quorate.transport_sim.world.host import Host
+from quorate.transport_sim.world.watchers import Reply
 
 from .invariants import Checker
 from .quorums import NEVER

@@ -7,9 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.exemptions import Exemption
-from quorate.transport_sim.world.host import Host, Reply
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.repeated import Repeated
 from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.watchers import Reply
 
 JOIN_CRASH_PROBABILITY = 0.1  # probability that a joining machine crashes at once, so that it never catches up
 

@@ -22,9 +22,10 @@ from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
-from quorate.transport_sim.world.host import Host, Reply
+from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.rng import RandomSource
+from quorate.transport_sim.world.watchers import Reply
 from quorate.typed.snapshots import UnreadableField
 
 from .environment import Environment, Plan

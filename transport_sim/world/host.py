@@ -20,7 +20,6 @@ from quorate.raft.driver.deferred_responses import is_idle_echo
 from quorate.raft.driver.last_snapshot import LastSnapshot
 from quorate.raft.driver.requests import STALE, ChangeMembership, ProposeAll, Read, ReadAll, TransferLeadership
 from quorate.raft.driver.server import TypedActor, server_actor
-from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from quorate.raft.events import observer as events
 from quorate.raft.machines.sessions import SessionMachine
@@ -37,7 +36,6 @@ from .cluster_setting import REAL, Setting
 from .disk import DamagedStorage, SimDisk
 from .exemptions import Exemption
 from .machine import Machine, Query, SnapshotError, SnapshotMachine, failing_snapshot
-from .membership import Membership
 from .network import Network
 from .places import initial_address
 from .programs import InstalledReleases
@@ -48,12 +46,10 @@ from .scheduler import Scheduler
 from .slicer import SimSlicer
 from .stored_disk import StoredDisk
 from .typed import SimNotes, SimWall
+from .watchers import Audit, Checker, Coverage, Levels, Reply
 
 if TYPE_CHECKING:
     from quorate.transport_sim.traces.recording import Recorder
-
-Reply = Callable[[Exception | None, object], None]
-"""A callback that receives a request's error (or None) and its result."""
 
 TURN_DELAY_US = 5_000  # maximum delay of a busy actor before a batch
 WITNESS_DISKS = 0.3  # fraction of new disks formatted as witnesses, regardless of the member's previous role
@@ -75,9 +71,9 @@ class World:
     scheduler: Scheduler
     rng: RandomSource
     network: Network
-    checker: Checker
-    levels: Levels
-    audit: Audit
+    checker: Checker[Host]
+    levels: Levels[Host]
+    audit: Audit[Host]
     configuration: Configuration
     programs: InstalledReleases
     leadership: Leadership
@@ -88,7 +84,7 @@ class World:
     hands_over: Callable[[Host, events.TransferBegun | events.LeadershipLost], None]
     broke: Callable[[str, Exception], None]
     storage_failed: Callable[[Host], None]
-    coverage: Coverage
+    coverage: Coverage[Host]
     application: Application
     trace: Recorder | None = None
     has_clients: bool = True
@@ -751,55 +747,3 @@ class Program(Protocol):
 
     def start(self) -> None: ...
     def crash(self) -> None: ...
-
-
-# What a host reports to. The classes of the same names in `transport_sim.checks` implement these.
-
-
-class Checker(Protocol):
-    """Checks the safety invariants."""
-
-    def started(self, host: Host) -> None: ...
-    def configurations(self) -> list[Membership]: ...
-    def disk_lost(self, host: Host) -> None: ...
-    def answered(self, host: Host) -> None: ...
-    def delivered(self, host: Host, message: Message) -> None: ...
-    def reported_down(self, host: Host, member: str) -> None: ...
-    def sent(self, host: Host, receiver: str, message: Message) -> None: ...
-    def disk_changed(self, host: Host, write: Write) -> None: ...
-    def disk_cut(self, host: Host, index: int) -> None: ...
-    def stopped(self, host: Host) -> None: ...
-
-
-class Levels(Protocol):
-    """Checks feature levels."""
-
-    def stopped(self, host: Host, level: int) -> None: ...
-
-
-class Audit(Protocol):
-    """Checks each step of a node, and its replies."""
-
-    def started(self, host: Host, snapshots: SnapshotScheduler | None) -> None: ...
-    def stopped(self, host: Host, error: Exception) -> None: ...
-    def handle(self, host: Host, message: object, receive: Callable[[object], None]) -> None: ...
-    def delivered(self, host: Host, message: Message) -> None: ...
-    def read(self, host: Host, consistency: str, reply: Reply) -> Reply: ...
-    def transfer(self, host: Host, target: str | None, reply: Reply) -> Reply: ...
-    def change(self, host: Host, changes: list[Change], reply: Reply) -> Reply: ...
-    def failed(self, host: Host, request: object, error: Exception, asked_ms: int) -> None: ...
-    def sent(self, host: Host, receiver: str, message: Message) -> None: ...
-    def observe(self, host: Host, event: events.Event) -> None: ...
-
-
-class Coverage(Protocol):
-    """Counts rare situations."""
-
-    def started(self, host: Host) -> None: ...
-    def crashed(self, host: Host, is_clean: bool) -> None: ...
-    def installed(self, host: Host) -> None: ...
-    def received(self, host: Host, message: Message) -> None: ...
-    def reported_down(self, host: Host, member: str) -> None: ...
-    def asked_to_read(self, host: Host, consistency: str) -> None: ...
-    def answered(self, error: Exception | None, result: object) -> None: ...
-    def observe(self, host: Host, event: events.Event) -> None: ...
