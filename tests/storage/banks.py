@@ -66,10 +66,20 @@ def running(machine, directory, nodes=1, **settings):
         yield cluster, machine.on(cluster)
 
 
+def _is_past_first_switch(cluster, id):
+    """Whether a member has applied it, and saved the snapshot that it may require, which would cover later calls."""
+    member = cluster._nodes[id].supervisor.node
+    if not cluster.machine(id).__quorate__.release.code:
+        return False
+    cluster.status()  # the batch that has applied the switch ends first
+    snapshots = member._node.snapshots
+    return snapshots.goal <= (snapshots.newest.index if snapshots.newest else 0)
+
+
 def crashed(machine, directory, nodes=1):
     """Leave a balance of 300 and an alarm in the logs, as after `kill -9`; return the leader's directory."""
     with patch.object(IdleSnapshots, "is_enabled", False), running(machine, directory, nodes) as (cluster, bank):
-        until(lambda: cluster.machine(cluster.wait_for_leader()).__quorate__.release.code, "the first switch")
+        until(lambda: all(_is_past_first_switch(cluster, id) for id in cluster.members), "the first switch")
         bank.remind()
         for _ in range(3):
             bank.deposit(100)
