@@ -87,9 +87,16 @@ def test_blocking_call_runs_in_a_thread_while_other_tasks_continue(loop):
 def test_descriptor_is_watched_until_unregistered(loop):
     reader, writer = socket.socketpair()
     read = []
-    stop = loop.watch(reader.fileno(), lambda: read.append(reader.recv(1)))
+    has_both = loop.event()
+
+    def receive():
+        read.append(reader.recv(1))
+        if len(read) == 2:
+            has_both.set()
+
+    stop = loop.watch(reader.fileno(), receive)
     writer.send(b"ab")
-    run(loop.sleep(0.02))
+    assert run(loop.wait(has_both, 30))
     stop()
     writer.send(b"c")
     run(loop.sleep(0.02))
