@@ -284,8 +284,8 @@ def test_bit_rot_is_reported_or_harmless():
     assert seen[10] > 0 < seen[20], "an older snapshot has taken the place of the newest, with more of the log"
 
 
-@pytest.mark.contract("D1")
-def test_node_recovers_from_the_full_log_if_the_only_snapshot_is_corrupt():
+def with_corrupt_snapshot():
+    """A stopped node whose log of ten entries was cut at its only snapshot, of entry 5."""
     node = Node()
     node.write(1, *[entry(index) for index in range(1, 11)], term=1)
     node.run()
@@ -294,11 +294,26 @@ def test_node_recovers_from_the_full_log_if_the_only_snapshot_is_corrupt():
     node.run()
     names = sorted(node.disk.files.names())
     node.disk.crash()
-
     node.disk.rot((next(i for i, name in enumerate(names) if name.endswith(".snap")) + 0.9) / len(names))
+    return node
 
-    restored = node.disk.load()
+
+@pytest.mark.contract("D1")
+def test_node_recovers_from_the_full_log_if_the_only_snapshot_is_corrupt():
+    restored = with_corrupt_snapshot().start()
+
     assert (restored.base, restored.snapshot, len(restored.entries)) == ((0, 0), None, 10)
+
+
+@pytest.mark.parametrize(("saved", "base"), [(3, 3), (5, 5), (8, 5)])
+def test_log_that_fell_back_begins_where_it_was_cut_or_at_an_earlier_new_snapshot(saved, base):
+    node = with_corrupt_snapshot()
+    node.start()
+    node.save(saved)
+
+    restored = node.restart()
+
+    assert (restored.base, restored.snapshot.index, len(restored.entries)) == ((base, 1), saved, 10 - base)
 
 
 def test_crash_of_a_damaged_disk_is_no_violation():

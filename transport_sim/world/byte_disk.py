@@ -320,7 +320,8 @@ class ByteDisk(SimDisk):
         possible = [*outcomes(job)]
         if is_shaken and self._unsynced:
             possible += without_unsynced(job, found, self.end[1] - self._unsynced)
-        if self.base < found.base == self._fell_back_from:
+        newest = found.restored.snapshot
+        if newest and self.base < found.base == min(self._fell_back_from, (newest.index, newest.term)):
             possible = [replace(outcome, base=found.base) for outcome in possible]
         for outcome in possible:
             model = copy.copy(self)

@@ -90,7 +90,7 @@ class CrashState:
         saved: a pending snapshot that was completed, with its content, or None.
         end: the recovered log if acknowledged entries were lost; otherwise None.
         base: normally None. After a corrupt snapshot was dropped, a new snapshot may move the log's base back to its
-            earlier position; this field then holds that position.
+            earlier position, or as far towards it as the snapshot reaches; this field then holds the new base.
     """
 
     writes: Sequence[Write] = ()
