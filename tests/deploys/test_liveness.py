@@ -8,6 +8,7 @@ import pytest
 from quorate import Simulation
 from quorate.raft.entries import COMMAND
 from quorate.raft.machines.session_commands import SCHEMA
+from quorate.raft.machines.state_digest import EVERY_MS
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.messages import Append
 from quorate.transport_sim.recovery import Recovery
@@ -145,6 +146,35 @@ def test_first_schema_that_is_truncated_leaves_no_trace(is_used_at_once):
         cluster.run_until(lambda: not cluster.host("n1").replay.why_not_ready())
 
         assert [cluster.host(id).machine.inner.total for id in IDS] == [6, 6, 6]
+
+
+@pytest.mark.contract("T4", "M16")
+def test_replica_that_replays_from_another_default_before_the_first_schema_is_healed():
+    field = Part(2, "total", "total", 5)
+    before = Design((field,), (Part(1, "key", "key", None),), ())
+    names = before.compiled()
+    releases = Releases(names["Ledger"])
+    with Scenario(3, machine=releases, compare_ms=EVERY_MS) as cluster:
+        lost = cluster.drop(Append, matches=lambda append: has_schema(append.entries))
+        cluster.elect("n1")
+        insert = names["Ledger"]._typed.calls["insert"].encode((names["Row"](key=1),), {})
+        cluster.expect_success(cluster.propose(payload=insert))
+        log = cluster.node("n1").log
+        cluster.run_until(lambda: has_schema([log.entry(log.durable_index)]))
+        cluster.crash(*IDS)
+        cluster.release(lost)
+        edited = replace(before, fields=(replace(field, default=6),)).compiled()["Ledger"]
+        for id in IDS:
+            releases.classes[id] = edited
+            cluster.host(id).accepted = ()
+        cluster.restart("n1", "n2")  # only n1 has stored the schema, and only n1 can win
+        cluster.elect("n1")
+        cluster.restart("n3")
+
+        cluster.run(6_000)
+
+        assert [cluster.host(id).replay.healing.count for id in IDS] == [0, 1, 0]
+        assert [cluster.host(id).machine.inner.total for id in IDS] == [5, 5, 5]
 
 
 @pytest.mark.contract("T5")
