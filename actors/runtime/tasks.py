@@ -16,8 +16,8 @@ class Wait:
     def __init__(self, tasks: CoroutineTasks, timeout_s: float | None) -> None:
         self.resume: Callable[[], None] = lambda: None  # resumes the waiting task
         self.is_over = False
+        self.result = False
         self._tasks = tasks
-        self._result = False
         self._stop_timer: Stop | None = None if timeout_s is None else tasks.call_after(timeout_s, self._on_timeout)
 
     def end(self, result: bool = False) -> bool:
@@ -25,7 +25,7 @@ class Wait:
         if self.is_over:
             return False
         self.is_over = True
-        self._result = result
+        self.result = result
         if self._stop_timer is not None:
             self._stop_timer()
         self._tasks.call_next(lambda: self.resume())
@@ -37,7 +37,7 @@ class Wait:
     def __await__(self) -> Generator[Wait, None, bool]:
         if not self._tasks.block_on(self):
             yield self
-        return self._result
+        return self.result
 
 
 class _Event:
@@ -119,7 +119,13 @@ class CoroutineTasks(Tasks):
             return True
         wait = Wait(self, timeout)
         lock.waits.append(wait)
-        return await wait
+        try:
+            return await wait
+        except BaseException:  # the task is stopped, and would never release the lock
+            wait.end()
+            if wait.result:
+                lock.release()
+            raise
 
     def future(self) -> _Outcome:
         return _Outcome()
