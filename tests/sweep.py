@@ -17,7 +17,8 @@ from quorate.transport_sim.soaking.runner import without_outcome
 from quorate.transport_sim.workers import NoAnswer, Workers
 from quorate.transport_sim.world.rng import RandomSource
 from tests import seeds
-from tests.nightly.journal import FAILED, PASSED, Journal
+from tests.nightly.journal import FAILED, PASSED, journal_argument
+from tests.support.arguments import at_least
 
 TIMEOUT_S = 600  # a run takes seconds, even on a busy machine
 BATCH_SEEDS = 500
@@ -72,8 +73,9 @@ def sweep(family, wanted, journal, jobs, timeout_s=TIMEOUT_S):
             failed += 1
             problem = f"breaks {result.violation.invariant}: {result.violation.message}"
             journal.add(names[seed], FAILED, problem)
-            replays = filter(None, [f"python -m tests.sweep {names[seed]} 1", result.replay])
-            print(f"seed {seed} {problem}", *replays, sep="\n  replay: ", flush=True)
+            print(f"seed {seed} {problem}\n  replay: python -m tests.sweep {names[seed]} 1", flush=True)
+            if result.replay:
+                print(f"  which runs: {result.replay}", flush=True)
         if count % BATCH_SEEDS == 0:
             print(f"{count} of {len(pending)} seeds have run.", flush=True)
     print(f"{failed} of {len(wanted)} seeds failed; {len(wanted) - len(pending)} had passed before.")
@@ -83,16 +85,16 @@ def sweep(family, wanted, journal, jobs, timeout_s=TIMEOUT_S):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("family", choices=FAMILIES)
-    parser.add_argument("first", type=int, help="the first seed")
-    parser.add_argument("count", type=int, help="how many seeds")
-    parser.add_argument("--journal", default=os.devnull, help="record outcomes in this file, and resume from it")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="how many processes to run at once")
+    parser.add_argument("first", type=at_least(0), help="the first seed")
+    parser.add_argument("count", type=at_least(1), help="how many seeds")
+    parser.add_argument(
+        "--journal", type=journal_argument, default=os.devnull, help="record outcomes in this file, and resume from it"
+    )
+    parser.add_argument("--jobs", type=at_least(1), default=os.cpu_count(), help="how many processes to run at once")
     options = parser.parse_args()
-    if options.first < 0 or options.count < 1 or options.jobs < 1:
-        parser.error("the first seed must be at least 0, and the count and --jobs at least 1")
     wanted = range(options.first, options.first + options.count)
     try:
-        return 1 if sweep(FAMILIES[options.family], wanted, Journal(options.journal), options.jobs) else 0
+        return 1 if sweep(FAMILIES[options.family], wanted, options.journal, options.jobs) else 0
     except KeyboardInterrupt:
         return 130
 

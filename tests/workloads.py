@@ -4,6 +4,7 @@ python -m tests.workloads 1000 200 workers queues   run 200 seeds from 1000 on
 python -m tests.workloads 1042 1 lives              run one seed; if it fails, shrink it and print its story
 """
 
+import argparse
 import sys
 from collections import Counter
 
@@ -18,6 +19,7 @@ from tests.deploys.drills.timed import Handovers, Successions, Windows
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
+from tests.support.arguments import at_least
 from tests.workers.apps import Apps
 from tests.workers.guests import Guests
 from tests.workers.programs import Calls, Increments, Jobs, Leases
@@ -92,21 +94,28 @@ def check_reached(wanted, count, *workloads):
     assert not missing
 
 
-def main(first, count, *names):
-    workloads = [WORKLOADS[name] for name in names]
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("first", type=at_least(0), help="the first seed")
+    parser.add_argument("count", type=at_least(1), help="how many seeds")
+    parser.add_argument("names", nargs="+", choices=WORKLOADS, metavar="workload", help=", ".join(WORKLOADS))
+    options = parser.parse_args()
+    workloads = [WORKLOADS[name] for name in options.names]
     seen = Counter()
     failed = 0
-    for seed in range(int(first), int(first) + int(count)):
+    for seed in range(options.first, options.first + options.count):
         result = simulation(seed, *workloads).run()
         seen += result.situations
         if result.violation is not None:
             failed += 1
             print(f"seed {seed}: {result.violation.invariant}: {result.violation.message}"[:400], flush=True)
-            if int(count) == 1:
+            if options.count == 1:
                 print(shrink(simulation(seed, *workloads)))
-    print(*[f"{times:6} {what}" for what, times in sorted(seen.items())], f"{failed} of {count} failed", sep="\n")
+    for what, times in sorted(seen.items()):
+        print(f"{times:6} {what}")
+    print(f"{failed} of {options.count} failed")
     return bool(failed)
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(main())

@@ -21,6 +21,7 @@ from pathlib import Path
 from tests import logic
 from tests.mutations.operators import mutated, probed, sites
 from tests.mutations.run import ask_hunter
+from tests.support.arguments import at_least
 
 SEEDS = range(40)
 SAMPLES = Path(__file__).with_name("samples")
@@ -147,17 +148,20 @@ def main(arguments=None):
     parser.add_argument("seed", type=int, help="the seed of the sample")
     parser.add_argument("numbers", type=int, nargs="*", help="only these mutants")
     parser.add_argument("--survivors", action="store_true", help="only those that are neither caught nor equivalent")
-    parser.add_argument("--count", type=int, default=300, help="the size of a new sample (default 300)")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="how many processes to run at once")
+    parser.add_argument("--count", type=at_least(1), default=300, help="the size of a new sample (default 300)")
+    parser.add_argument("--jobs", type=at_least(1), default=os.cpu_count(), help="how many processes to run at once")
     options = parser.parse_args(arguments)
     path = SAMPLES / f"{options.seed}.jsonl"
     sample = load(path) if path.exists() else draw(options.seed, options.count)
+    if unknown := set(options.numbers) - {each.number for each in sample}:
+        parser.error(f"sample {options.seed} has no mutant {min(unknown)}; its last is {sample[-1].number}")
     if options.numbers:
         chosen = [each for each in sample if each.number in options.numbers]
     elif options.survivors:
         chosen = [each for each in sample if each.outcome in (SURVIVES, UNREACHED) and not each.equivalent]
     else:
         chosen = [each for each in sample if not each.first]
+    print(f"Mutants to hunt: {len(chosen)}. First, the seeds run without any, for a few minutes.", flush=True)
     for mutant, result in hunt_all(chosen, SEEDS, options.jobs):
         print(f"{mutant.number:3} {mutant.file}: {mutant.change}\n      {result[:200]}", flush=True)
         mutant.note(result.partition(":")[0])
@@ -166,4 +170,7 @@ def main(arguments=None):
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -38,6 +38,7 @@ sys.path.insert(0, str(ROOT))
 from tests.mutations.forks import run_module  # noqa: E402
 from tests.mutations.hunter import edited  # noqa: E402
 from tests.mutations.mutations import MUTATIONS, Mutation  # noqa: E402
+from tests.support.arguments import at_least  # noqa: E402
 
 SEEDS = 400
 SALTS = 8  # how often a test that no longer finds its bug is run with other random numbers
@@ -330,9 +331,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("words", nargs="*", help="only bugs whose name contains one of these words")
     parser.add_argument("--group", type=_group, default=MUTATIONS, help="only the bugs of this file, such as races")
-    parser.add_argument("--seeds", type=int, default=SEEDS, help=f"how many seeds to try (default {SEEDS})")
-    parser.add_argument("--first", type=int, help="the first seed (default: a random one)")
-    parser.add_argument("--jobs", type=int, help="how many processes to run at once (default: one per core)")
+    parser.add_argument("--seeds", type=at_least(1), default=SEEDS, help=f"how many seeds to try (default {SEEDS})")
+    parser.add_argument("--first", type=at_least(0), help="the first seed (default: a random one)")
+    parser.add_argument("--jobs", type=at_least(1), help="how many processes to run at once (default: one per core)")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--simulate", action="store_true", help="use the simulator also for bugs that name a test")
     mode.add_argument("--record", action="store_true", help=f"write what finds them to {REMEMBERED.name}")
@@ -340,8 +341,6 @@ def main() -> int:
     chosen = [m for m in options.group if not options.words or any(word in m.name for word in options.words)]
     if not chosen:
         parser.error("no bug has one of these words in its name")
-    if options.seeds < 1 or (options.jobs is not None and options.jobs < 1):
-        parser.error("--seeds and --jobs must be at least 1")
     if options.simulate:
         chosen = [replace(mutation, test="") for mutation in chosen]
     if options.record:

@@ -18,8 +18,10 @@ from quorate.transport_sim.whole_file import replacing
 from tests.nightly.night import Night
 from tests.nightly.steps import steps
 from tests.recent import ROOT
+from tests.support.arguments import at_least
 
 SEEDS = 5000
+SEEDS_FILE = "seeds.json"
 
 
 def parse(names):
@@ -27,25 +29,29 @@ def parse(names):
     parser.add_argument("names", nargs="*", metavar="STEP", help="run only these steps")
     parser.add_argument("--list", action="store_true", help="show the steps and their outcomes, and run nothing")
     parser.add_argument("--restart", action="store_true", help="discard the results so far, and begin a new night")
-    parser.add_argument("--seeds", type=int, help=f"the size of the sweep `mixed` (default {SEEDS})")
+    parser.add_argument("--seeds", type=at_least(1), help=f"the size of the sweep `mixed` (default {SEEDS})")
     options = parser.parse_args()
     if unknown := [name for name in options.names if name not in names]:
         parser.error(f"there is no step {unknown[0]}; choose from {', '.join(names)}")
-    if options.seeds is not None and options.seeds < 1:
-        parser.error("--seeds must be at least 1")
     return options
+
+
+def saved_seeds(folder):
+    """Return the first seed and the number of seeds of the latest night, if there has been one."""
+    path = folder / SEEDS_FILE
+    return json.loads(path.read_text()) if path.exists() else None
 
 
 def resume_or_begin(folder, steps, options):
     """Return the steps of the unfinished night, or else those of a new one."""
-    path = folder / "seeds.json"
-    if path.exists() and not options.restart:
-        seed, count = json.loads(path.read_text())
+    if not options.restart and (saved := saved_seeds(folder)):
+        seed, count = saved
         if Night(folder).pending(steps(seed, count)):
             if options.seeds not in (None, count):
                 sys.exit(f"The unfinished night has {count} seeds. Resume it with that number, or pass --restart.")
             print(f"Resuming the night of seed {seed}.")
             return steps(seed, count)
+    path = folder / SEEDS_FILE
     path.unlink(missing_ok=True)  # first, so that a kill leaves no half of a night to resume
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
@@ -58,10 +64,10 @@ def resume_or_begin(folder, steps, options):
 
 
 def main(folder, steps):
-    usual = steps(0, SEEDS)
-    options = parse([step.name for step in usual])
+    options = parse([step.name for step in steps(0, SEEDS)])
     if options.list:
-        print(*Night(folder).summary(usual), sep="\n")
+        seed, count = saved_seeds(folder) or (0, options.seeds or SEEDS)
+        print(*Night(folder).summary(steps(seed, count)), sep="\n")
         return 0
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it, and so would the steps
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))

@@ -1,5 +1,6 @@
 """Records the outcomes of steps, tests or seeds as they end, so that a run can resume after a kill."""
 
+import argparse
 import json
 import subprocess
 from contextlib import suppress
@@ -11,6 +12,7 @@ from tests.recent import ROOT
 PASSED = "passed"
 FAILED = "failed"
 SKIPPED = "skipped"
+RECORD_START = b'\n["'
 
 
 class Record(NamedTuple):
@@ -47,3 +49,16 @@ class Journal:
 
     def passed(self):
         return {name for name, record in self.latest().items() if record.outcome == PASSED}
+
+
+def journal_argument(path):
+    """Return the journal that a command line names. A typo must not append records to some other file."""
+    try:
+        with open(path, "a+b") as file:
+            file.seek(0)
+            start = file.read(len(RECORD_START))
+    except OSError as error:
+        raise argparse.ArgumentTypeError(f"cannot open {path}: {error.strerror}") from None
+    if not RECORD_START.startswith(start):
+        raise argparse.ArgumentTypeError(f"{path} is not a journal; name one, or a new file")
+    return Journal(path)

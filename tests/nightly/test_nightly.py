@@ -10,7 +10,7 @@ from importlib.util import find_spec
 import pytest
 
 from tests.nightly import night
-from tests.nightly.journal import PASSED, Journal
+from tests.nightly.journal import PASSED, Journal, journal_argument
 from tests.nightly.night import Night
 from tests.nightly.steps import Step, steps
 from tests.recent import ROOT
@@ -26,7 +26,7 @@ from tests.nightly.steps import PYTEST, Step
 
 here = Path(__file__).parent
 tests = Step("tests", 1, f"{PYTEST} {here}/test_few.py", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1", resumes=True)
-sys.exit(main(here / "night", lambda seed, count: [tests, Step("last", 1, "platform")]))
+sys.exit(main(here / "night", lambda seed, count: [tests, Step("last", count, "platform")]))
 """
 TESTS = """
 import os, signal
@@ -99,6 +99,12 @@ def test_night_resumes_at_the_test_that_was_stopped(nightly, stop, code):
     assert nightly()[:2] == (0, "bc")
 
 
+def test_list_shows_the_estimates_of_the_night_that_has_begun(nightly):
+    nightly("--seeds=7", "tests")
+
+    assert "last not run about 7 min" in nightly("--list")[2]
+
+
 def test_failed_fetch_and_endless_command_fail_their_step(tmp_path, monkeypatch):
     endless = Step("endless", 0, "timeit 'import time; time.sleep(600)'")
     unfetched = Step("unfetched", 1, "platform", fetches=("false",))
@@ -123,7 +129,7 @@ def test_journal_survives_a_torn_line(tmp_path):
     path.write_text(path.read_text()[:-3])
     Journal(path).add("later", PASSED)
 
-    assert Journal(path).passed() == {"whole", "later"}
+    assert journal_argument(path).passed() == {"whole", "later"}
 
 
 @pytest.mark.parametrize("step", steps(0, 1), ids=lambda step: step.name)

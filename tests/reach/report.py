@@ -21,6 +21,7 @@ from quorate.transport_sim.faults.states import FAULTS, STATES
 from tests import logic
 from tests.mutations.run import PACKAGES, ask_hunter
 from tests.reach.branches import branches, probed
+from tests.support.arguments import at_least
 
 FEW = 40
 MANY = 1000
@@ -92,6 +93,7 @@ def _run_batch(edits, batch):
         unfinished = path.with_suffix(".partial")
         unfinished.write_text(json.dumps(ask_hunter("survey", edits, family, list(seeds))))
         unfinished.replace(path)
+        print(f"Saved the {family} runs of seeds {seeds[0]} to {seeds[-1]}.", flush=True)
     return json.loads(path.read_text())
 
 
@@ -136,11 +138,10 @@ def report(reach, count):
 
 def main(arguments=None):
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--seeds", type=int, default=MANY, help=f"how many seeds to run (default {MANY})")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="how many processes to run at once")
+    parser.add_argument("--seeds", type=at_least(FEW), default=MANY, help=f"at least {FEW} (default {MANY})")
+    parser.add_argument("--jobs", type=at_least(1), default=os.cpu_count(), help="how many processes to run at once")
     options = parser.parse_args(arguments)
-    if options.seeds < FEW:
-        parser.error(f"--seeds must be at least {FEW}")
+    print(f"Running {options.seeds} seeds in batches of {BATCH}, which take a minute or two each.", flush=True)
     reach = Reach()
     reach.run(range(FEW), options.jobs)
     reach.run(range(FEW, options.seeds), options.jobs)
