@@ -31,6 +31,8 @@ class Flow:
         self.last[kind] = message
         if kind == "view":
             self._view.update(message[1])
+        elif kind == "clock":  # a guest's times get a new offset, so a later one may equal an earlier one
+            self._view = {name: value for name, value in self._view.items() if not name.endswith("_ms")}
 
     def check_sent(self, messages: Sequence[Message], *, has_backlog: bool) -> None:
         if not messages:
