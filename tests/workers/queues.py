@@ -18,6 +18,7 @@ from quorate.raft.machines.kv_queues import ABANDONED, _Queue
 from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.exemptions import Exemption
 from quorate.typed.packing import unpack
 
 PREFIX = b"quorate/queues/q/"
@@ -299,7 +300,7 @@ class Queues(Workload):
     async def _put(self, queue, number, is_old):
         delay = self._rng.pick((0, 0, 0, 0.2, 1))
         key = self._keys[number] = None if is_old else self._rng.pick((None, None, None, "a", "a", "b"))
-        self._due_s[number] = self.service.now_s() + 0.95 * delay  # the hosts' clocks drift
+        self._due_s[number] = self._latest_log_time_s() + 0.95 * delay  # the hosts' clocks drift
         leader = self.service.cluster.leader()
         # Below that level a priority is refused, which would thin out the load.
         has_priorities = not is_old and leader is not None and leader.feature_level >= QUEUE_LEVEL
@@ -332,8 +333,10 @@ class Queues(Workload):
 
     async def _work(self, worker, job):
         self._identify(job.value, job.id)
-        if self.service.now_s() < self._due_s[job.value] or self._cancels.get(job.id):
-            self._violate("Q1", f"{job} is early, or was cancelled")
+        if self._latest_log_time_s() < self._due_s[job.value]:
+            self._violate("Q1", f"{job} is early")
+        if self._cancels.get(job.id):
+            self._violate("Q1", f"{job} runs although it was cancelled")
         if self._is_held(job.id):
             self._violate("Q2", f"{worker} gets {job}, which another worker holds")
         self._taken[job.value].append((worker, job))
@@ -349,7 +352,16 @@ class Queues(Workload):
             self._succeeded.add(job.token)
             self.service.seen["jobs done"] += 1
 
+    def _jumps_s(self):
+        """Return how far clocks have jumped forward. A leader's jump shortens delays and leases in true time."""
+        return sum(site.host.clock.set_forward_us for site in self.service.sites.values()) / 1e6
+
+    def _latest_log_time_s(self):
+        return self.service.now_s() + self._jumps_s()
+
     def _is_held(self, id):
+        if Exemption.WILD_CLOCK.covers(self._jumps_s()):
+            return False
         return any(job.id == id and not job.lost for _, job in self._running.values())
 
     def _identify(self, number, id):
