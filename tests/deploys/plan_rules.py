@@ -170,12 +170,19 @@ class PlanRules:
         states = {id: each.at_fence for id, each in self._fenced.items() if each.at_fence}
         certain = [id for id, each in self._fenced.items() if each.is_certain]
         self._forbid(self._reports[node.id].is_certain and node.id not in states, "seals before it has its own digest")
-        self._forbid(bool(seal.replayed_by) == bool(certain) or self._plan.refusal, "seals the wrong state")
-        if seal.replayed_by:
+        is_repeated = bool(certain) and self._repeats_replay(seal)
+        is_adopted = bool(seal.replayed_by) and not is_repeated
+        self._forbid(is_adopted == bool(certain) or self._plan.refusal, "seals the wrong state")
+        if is_adopted:
             self._check_wait(states)
             self._forbid(any(each.base_index > seal.base_index for each in states.values()), "adopts a longer replay")
             is_announced = node.now - self._fences[seal.mark_index] >= node.config.heartbeat_interval_ms
             self._forbid(set(self._replicas) - set(states) and not is_announced, "gives absent replicas no last call")
+
+    def _repeats_replay(self, seal):
+        """Whether the last seal in the log names the same replay as the one before it."""
+        _, *earlier = (each for _, each in backwards(self._node.log) if isinstance(each, Seal))
+        return bool(seal.replayed_by and earlier) and earlier[0]._replace(mark_index=seal.mark_index) == seal
 
     def _check_switch(self, switch):
         configuration = self._node.configuration

@@ -15,6 +15,8 @@ from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.bank import Extended, First, Migrated
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.typed.releases.entries import Mark, Seal, backwards
+from tests.deploys.bank import BANK, compiled
 from tests.deploys.designs import Design, Part
 from tests.deploys.releases import Releases
 from tests.support.scenario import Scenario
@@ -175,6 +177,44 @@ def test_replica_that_replays_from_another_default_before_the_first_schema_is_he
 
         assert [cluster.host(id).replay.healing.count for id in IDS] == [0, 1, 0]
         assert [cluster.host(id).machine.inner.total for id in IDS] == [5, 5, 5]
+
+
+@pytest.mark.contract("T5")
+def test_rollback_works_after_two_failed_switches_to_an_adopted_replay(no_idle_snapshots):
+    first = compiled(BANK)
+    edited = compiled(BANK.replace("Payment(amount)", "Payment(2 * amount)"))  # no result shows it
+    releases = Releases(first)
+    deposit = first._typed.calls["deposit"].encode((100,), {})
+
+    def deploy(release, snapshot_ms):
+        cluster.kill(*IDS)
+        for id in IDS:
+            releases.classes[id] = release
+            cluster.slow_snapshots(id, snapshot_ms)
+        cluster.restart(*IDS)
+
+    def is_ready():
+        return not any(cluster.host(id).replay.why_not_ready() for id in IDS)
+
+    def committed(kind):
+        log = cluster.node("n1").log
+        return sum(isinstance(entry, kind) and index <= log.commit_index for index, entry in backwards(log))
+
+    with Scenario(3, machine=releases, compare_ms=600_000) as cluster:
+        cluster.elect("n1")
+        cluster.run(10_000)  # the comparisons that follow a start are over
+        cluster.expect_success(cluster.propose(payload=deposit))
+        cluster.run(100)
+        deploy(edited, snapshot_ms=600_000)
+        cluster.run_until(lambda: committed(Mark) == 2, 60_000, "the second attempt")
+        deploy(edited, snapshot_ms=600_000)  # applying waits for the snapshot, which this abandons
+        cluster.run_until(lambda: committed(Seal) == 2)
+
+        deploy(first, snapshot_ms=0)
+        cluster.run_until(is_ready)
+        cluster.expect_success(cluster.propose(payload=deposit))
+
+        assert cluster.host(cluster.leader()).machine.inner.balance() == (200, 200)
 
 
 @pytest.mark.contract("T5")

@@ -318,6 +318,17 @@ class Switching:
                 return index if isinstance(entry, Mark) and is_inherited else 0
         return 0
 
+    def _repeated_replay(self, seal: Seal) -> Seal | None:
+        """Return the last seal, moved to this fence, if it has adopted this state and only marks have followed.
+
+        Such a state is still only a replay. A plain seal of it would contradict the holders that a rollback brings.
+        """
+        last = next((entry for _, entry in backwards(self._node.log) if not isinstance(entry, Mark)), None)
+        if not (isinstance(last, Seal) and last.replayed_by and last.state):
+            return None
+        is_same = (last.state, last.results) == (seal.state, seal.results)
+        return last._replace(mark_index=seal.mark_index) if is_same else None
+
     def _seal(self, fence: Fence, fenced: Reports, target: bytes, now: int) -> str:
         # Of equally good states, one of the next code needs no transfer.
         ranked = sorted(fenced.items(), key=lambda item: item[1].code != target)
@@ -329,6 +340,8 @@ class Switching:
             certain = [id for id in certain if id == self._node.id]  # its state has answered the callers
         if certain:
             seal = Seal(fence.mark_index, states[certain[0]].state, states[certain[0]].results, is_fence=True)
+            if fenced[certain[0]].code != self._release.code:
+                seal = self._repeated_replay(seal) or seal
         else:
             awaited = self._awaited(lambda each: each.fence_index == fence.mark_index and bool(each.at_fence), now)
             awaited += [id for id, each in fenced.items() if each.at_fence is None and id not in awaited]
