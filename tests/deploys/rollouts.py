@@ -26,6 +26,7 @@ from tests.deploys.troubles import Troubles
 STOPS = (CLEAN, KILLED, POWER_LOSS, RELOADED)
 MIXES = (("pay", "tip", "remind", "audit"), ("pay", "tip", "remind"), ("tip", "remind"), ("pay",), ("tip",))
 CALL_S = 10
+TAKEOVER_TIMEOUTS = 60  # for which a leader may keep a code that it had to put in force itself
 THINK_US = 200_000  # between two calls, in the whole service
 
 
@@ -405,7 +406,10 @@ class Releases(Workload):
         return isinstance(error, StorageFailed)  # the host checks that its disk has failed
 
     def _wait(self):
-        self.service.expect("T5", self.why_unsettled)
+        service = self.service
+        switches = len(self._history.switches)
+        service.expect("T5", lambda: len(self._history.switches) == switches and self.why_unsettled())
+        service.expect("T5", self.why_unsettled, 30 + TAKEOVER_TIMEOUTS * service.timeout_s)
 
     def why_unsettled(self):
         sites = [site for site in self.service.deployed_sites if site not in self._absent]
