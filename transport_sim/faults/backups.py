@@ -136,10 +136,19 @@ def check_backup(cluster: Cluster, host: Host, error: Exception | None, result: 
         content = b"".join(chunks)
     except SnapshotError:
         return
-    cluster.scheduler.after(0, _restore, cluster, host.id, type(host.machine.inner), snapshot.index, content)
+    cluster.scheduler.after(0, _restore, cluster, host.id, _class_for_backup(cluster, host), snapshot.index, content)
 
 
-def _restore(cluster: Cluster, source: str, release: type[Any], index: int, content: bytes) -> None:
+def _class_for_backup(cluster: Cluster, host: Host) -> Callable[[], Any]:
+    """Return the member's class, unless that lacks a part of the state, which only the code in force can restore."""
+    machine = host.machine.inner
+    reference = cluster.setting.application.reference
+    if reference is not None and machine.__quorate__.schema.is_lacking:
+        return reference.release_in_force
+    return type(machine)
+
+
+def _restore(cluster: Cluster, source: str, release: Callable[[], Any], index: int, content: bytes) -> None:
     """Restore a backup into a new replica, which compares its state with the others like any replica."""
     machine: Any = cluster.setting.application.machine(f"a backup from {source}", make=release)
     sessions: Any = with_sessions(machine, cluster.setting.limits, make_store=lambda: machine.side)
