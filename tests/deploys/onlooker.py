@@ -13,6 +13,7 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from tests.deploys.history import Window
 
 STEPS = ("mark", "seal", "switch")
+FAILED_TRANSFERS = 3  # after which a leader may put its own code in force
 DELIVERY_S = 0.1  # by when a checksum has arrived over a sound link, and is in the notes
 
 
@@ -37,10 +38,12 @@ class Onlooker:
 
     Attributes:
         steps: how many steps of switches are committed.
+        takeovers: how many switches are those of a leader that has failed to hand over.
     """
 
     def __init__(self, service, history, sites, releases, calls):
         self.steps = 0
+        self.takeovers = 0
         self._service = service
         self._history = history
         self._sites = sites
@@ -53,6 +56,7 @@ class Onlooker:
         self._broken_s = defaultdict(float)  # by host, or by link: when it last did not work
         self._marked_s = {}  # by term: when its leader appended its latest mark
         self._appended = {}  # by term: its leader's last index
+        self._transfers = defaultdict(set)  # by term: those that its leader has begun
         self._windows = {}  # by the index and term of a seal
         self._stopping = defaultdict(dict)  # by site and run: the index that a clean stop must save
         self._noted = defaultdict(set)  # by site and its count of power losses: the calls whose checksums it has
@@ -63,6 +67,8 @@ class Onlooker:
         node = site.host.node
         if node.leading is not None:
             self._follow_appends(site)
+            if node.transfer is not None:
+                self._transfers[node.term].add(node.transfer)
         for index in range(self._history.commit_index + 1, node.log.commit_index + 1):
             self._commit(site, index)
         if site in self._sites and self._is_holder(site):
@@ -163,6 +169,7 @@ class Onlooker:
             if release is not history.in_force:  # otherwise it may only describe new queries, without a fence
                 self._fence_index = self._mark_index
             history.switches[index] = release
+            self.takeovers += len(self._transfers[entry.term]) >= FAILED_TRANSFERS
             self._service.log(f"entry {index} switches to {history.in_force}")
             self._service.seen["switches"] += 1
 

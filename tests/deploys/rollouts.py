@@ -407,8 +407,8 @@ class Releases(Workload):
 
     def _wait(self):
         service = self.service
-        switches = len(self._history.switches)
-        service.expect("T5", lambda: len(self._history.switches) == switches and self.why_unsettled())
+        takeovers = self._onlooker.takeovers
+        service.expect("T5", lambda: self._onlooker.takeovers == takeovers and self.why_unsettled())
         service.expect("T5", self.why_unsettled, 30 + TAKEOVER_TIMEOUTS * service.timeout_s)
 
     def why_unsettled(self):

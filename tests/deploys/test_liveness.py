@@ -10,7 +10,7 @@ from quorate.raft.entries import COMMAND
 from quorate.raft.machines.session_commands import SCHEMA
 from quorate.raft.machines.state_digest import EVERY_MS
 from quorate.raft.members.schema_changes import SchemaNote
-from quorate.raft.messages import Append
+from quorate.raft.messages import Append, TimeoutNow
 from quorate.transport_sim.recovery import Recovery
 from quorate.transport_sim.workloads.bank import Extended, First, Migrated
 from quorate.transport_sim.world.application import Application
@@ -215,6 +215,34 @@ def test_rollback_works_after_two_failed_switches_to_an_adopted_replay(no_idle_s
         cluster.expect_success(cluster.propose(payload=deposit))
 
         assert cluster.host(cluster.leader()).machine.inner.balance() == (200, 200)
+
+
+@pytest.mark.contract("T5")
+def test_leader_that_cannot_hand_over_keeps_its_own_code_for_sixty_election_timeouts():
+    first = compiled(BANK)
+    releases = Releases(first)
+
+    def has_code_in_force(id):
+        release = cluster.host(id).replay.typed.release
+        return release.code == release.own_code
+
+    with Scenario(3, machine=releases) as cluster:
+        cluster.elect("n2")
+        cluster.run(2_000)  # the feature level rises
+        releases.classes["n1"] = compiled(BANK.replace("Payment(amount)", "Payment(2 * amount)"))
+        cluster.kill("n1")
+        cluster.restart("n1")
+        cluster.run(2_000)
+        transfers = cluster.drop(TimeoutNow, sender="n1")
+        cluster.elect("n1")
+        cluster.run_until(lambda: has_code_in_force("n1"), 30_000)
+        cluster.release(transfers)
+
+        timeout_ms = cluster.node("n1").config.election_timeout_ms
+        cluster.run(55 * timeout_ms)
+        assert has_code_in_force("n1")
+        cluster.run(10 * timeout_ms)
+        assert has_code_in_force("n2")
 
 
 @pytest.mark.contract("T5")
