@@ -25,6 +25,8 @@ QUEUES = (
     _in_store("a restore loses the index", "kv", "queues.follow(key, 1)", "pass", _STORE),
     _in_store("an expired job is marked done", "kv_queues", "if has_lease:", "if True:", _STORE),
     _in_store("a job kills workers forever", "kv_queues", "if key in index.taken and", "if False and", _SCRIPTED),
+    _in_store("a delay is cut short", "kv_queues", "max(delay_ms, MIN_TTL_MS)", "max(delay_ms // 2, MIN_TTL_MS)"),
+    _bug("a worker overlooks the end of its lease", "claims", "self.home.now_s() >= self.until_s or ", ""),
     _bug("an abandoned job is marked done", "worker", "if error is None and claim.lost:", "if False:"),
     _bug(
         "a cutoff uses an attempt",

@@ -352,15 +352,16 @@ class Queues(Workload):
             self._succeeded.add(job.token)
             self.service.seen["jobs done"] += 1
 
-    def _jumps_s(self):
-        """Return how far clocks have jumped forward. A leader's jump shortens delays and leases in true time."""
-        return sum(site.host.clock.set_forward_us for site in self.service.sites.values()) / 1e6
+    def _jumps_s(self, since_s=0):
+        """Return how far leaders' clocks have jumped forward, which shortens delays and leases in true time."""
+        jumps = [jump for site in self.service.sites.values() for jump in site.host.jumps_as_leader]
+        return sum(by_us for at_us, by_us in jumps if at_us >= since_s * 1e6) / 1e6
 
     def _latest_log_time_s(self):
         return self.service.now_s() + self._jumps_s()
 
     def _is_held(self, id):
-        if Exemption.WILD_CLOCK.covers(self._jumps_s()):
+        if Exemption.WILD_CLOCK.covers(self._jumps_s(since_s=self.service.now_s() - 2 * self._ttl)):
             return False
         return any(job.id == id and not job.lost for _, job in self._running.values())
 

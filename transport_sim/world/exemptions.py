@@ -24,7 +24,7 @@ class Exemption(Enum):
     BOOTSTRAP = "lost disks and edited peers before the first commit, or else the check for a second cluster"
     HIDDEN_CLUSTER = "empty members that cannot find the cluster, or else the check for a second cluster"
     UNBOUND_DISK = "a disk of another kind under an id that is not bound"
-    WILD_CLOCK = "lease reads and the exclusion of a job's holders if clocks jump; of a lock's, also if they drift"
+    WILD_CLOCK = "lease reads if clocks jump, locks also if they drift; jobs for two TTLs after a leader's jump"
     CLOCK_SET_BACK = "the time by which a clock was set back, in the limits of staleness, tenures and transfers"
     VOLATILE_DISK = "restarts without a replacement, if disks never sync"
     UNSYNCED_ENTRY = "the checks of a single history, once a power loss has dropped a committed entry"

@@ -195,7 +195,6 @@ class SimClock:
     Attributes:
         busy_until_us: when the latest slow batch ends. The host's time is already there, and the scheduler catches up.
         set_back_ms: the sum of all backward jumps, rounded up.
-        set_forward_us: the sum of all forward jumps.
     """
 
     def __init__(self, scheduler: Scheduler, offset_us: int, drift_ppm: int) -> None:
@@ -204,7 +203,6 @@ class SimClock:
         self._rate_ppm = 1_000_000 + drift_ppm
         self.busy_until_us = 0
         self.set_back_ms = 0
-        self.set_forward_us = 0
 
     @property
     def true_us(self) -> int:
@@ -215,7 +213,6 @@ class SimClock:
         """Make the clock jump forward or back, but never below 0."""
         self._offset_us = max(self._offset_us + by_us, 0)
         self.set_back_ms -= min(by_us, 0) // 1000
-        self.set_forward_us += max(by_us, 0)
 
     def now_ms(self) -> int:
         true_us = self._scheduler.now_us
