@@ -2,8 +2,9 @@
 
 import json
 
+from tests.docs.pages import CHECKOUT
 from tests.terraform.aws import REGION
-from tests.terraform.tools import SOURCE, Terraform
+from tests.terraform.tools import Terraform
 
 NAME = "prod"
 PARAMETERS = f"/quorate/{NAME}"  # others may have secrets below /prod
@@ -20,9 +21,9 @@ POLICY = {
 class Cluster:
     """What Terraform has made, as boto3 sees it."""
 
-    def __init__(self, aws, folder, variables, source=SOURCE):
+    def __init__(self, aws, folder, variables, checkout=CHECKOUT):
         self.aws = aws
-        self.terraform = Terraform(folder, aws.environment, source)
+        self.terraform = Terraform(folder, aws.environment, checkout)
         root = self.terraform.root
         (root / "test_override.tf.json").write_text(json.dumps(self.aws.provider()), encoding="utf-8")
         bucket = {"aws_s3_bucket_policy": {"this": {"policy": json.dumps(POLICY)}}}

@@ -1,20 +1,18 @@
-"""A deployment of the last release upgrades on mock AWS without replacing a member."""
+"""A deployment of an earlier release upgrades on mock AWS without replacing a member."""
 
 import json
 import re
 import shutil
-import subprocess
 from contextlib import closing
 
 import pytest
 
-from tests.docs.pages import CHECKOUT
 from tests.terraform.aws import Aws
 from tests.terraform.cluster import Cluster
 from tests.terraform.tools import program
-from tests.upgrade.programs import PREVIOUS
+from tests.upgrade.programs import PREVIOUS, released
 
-# Every variable of the last release.
+# Every variable of that release.
 VARIABLES = """
 members       = { n1 = 1, n2 = 2, n3 = 3 }
 clients       = { ann = { key = "0123456789012345678901234567890123456789", roles = ["admin"] } }
@@ -45,12 +43,8 @@ def plan(cluster):
 @pytest.mark.extended
 def test_upgrade_replaces_only_the_bundle(tmp_path):
     program("terraform")
-    archive = subprocess.run(
-        ["git", "-C", CHECKOUT, "archive", PREVIOUS, "ops/terraform"], capture_output=True, check=True
-    )
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
     with closing(Aws(tmp_path)) as aws:
-        old = Cluster(aws, tmp_path / "old", VARIABLES, tmp_path / "ops" / "terraform")
+        old = Cluster(aws, tmp_path / "old", VARIABLES, released(PREVIOUS).folder / "sources")
         with old.terraform.attached(provider=5):
             old.change("apply")
         new = Cluster(aws, tmp_path / "new", VARIABLES)

@@ -19,17 +19,6 @@ PACKER = f"""import sys
 with open(sys.argv[-1], "w") as file:
     file.write({PACKED!r})
 """
-PROGRAM = (
-    "actors",
-    "micro",
-    "quorate",
-    "raft",
-    "transport_sim",
-    "transport_zmq",
-    "aliases",
-    "setup.py",
-    "pyproject.toml",
-)
 
 
 def program(name):
@@ -49,21 +38,23 @@ class Terraform:
     Args:
         folder: for the copy; it must not exist.
         environment: the variables of the programs that it starts.
-        source: the configuration to copy.
+        checkout: of the version to deploy.
 
     Attributes:
         root: the copy of `ops/terraform/`.
     """
 
-    def __init__(self, folder, environment=os.environ, source=SOURCE):
+    def __init__(self, folder, environment=os.environ, checkout=CHECKOUT):
         self._terraform = program("terraform")
         self._environment = {**environment, "CHECKPOINT_DISABLE": "1", "TF_IN_AUTOMATION": "1", "TF_INPUT": "0"}
         self._environment.pop("TF_CLI_CONFIG_FILE", None)
         self.root = folder / "ops" / "terraform"
-        shutil.copytree(source, self.root, ignore=shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars"))
+        ignored = shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars")
+        shutil.copytree(checkout / "ops" / "terraform", self.root, ignore=ignored)
         (self.root / "bundle.py").write_text(PACKER, encoding="utf-8")  # the tests of the machines use the real one
-        for name in (*PROGRAM, "setup.cfg"):
-            (folder / name).symlink_to(CHECKOUT / name)
+        for path in checkout.glob("[!.]*"):
+            if path.name != "ops":
+                (folder / path.name).symlink_to(path)
 
     def run(self, command, *arguments, module=".", check=True, **variables):
         """What a command of Terraform says for a module; fails the test if it fails."""
