@@ -295,13 +295,14 @@ class Checker:
         self._statements.compare(host, "after installing a snapshot")
         if base >= len(self.committed):
             raise InvariantError("S5", f"{host.id} installs a snapshot of entry {base}, which is not committed")
-        if host.has_machine and host.machine.commands != self.commands_up_to(base):
+        restored = host.machine.commands[: self._commands_at[base]]  # the same batch may have applied more
+        if host.has_machine and restored != self.commands_up_to(base):
             raise InvariantError("N4", f"the snapshot of entry {base} restores a different state on {host.id}")
         state.chain = self.committed[: base + 1]
         state.entries = [None] * base
         state.memberships = MembershipHistory(base, self.memberships.at(base))
         state.commit_index = state.applied_index = base
-        state.applied_commands = len(host.machine.commands)
+        state.applied_commands = len(restored)
 
     def _follow_log(self, host: Host, state: CheckerState) -> None:
         log = host.node.log
