@@ -22,7 +22,7 @@ from tests.transport_sim.traces import mutated, sample
 
 # Run on the mutated sources: shrinks with one job and with two, and judges what is left by running it again.
 JUDGE = """
-import json, sys
+import json, math, sys
 from dataclasses import asdict, replace
 from transport_sim.faults.kinds import KINDS
 from transport_sim.replay.replaying import Recipe
@@ -36,7 +36,7 @@ def broken(recipe):
 seed, nodes, seconds, jobs = int(sys.argv[1]), int(sys.argv[2]), float(sys.argv[3]), json.loads(sys.argv[4])
 recipe = Recipe(seed, nodes, KINDS, seconds)
 seen = []
-found = [shrink(recipe, number, 300, lambda runs, left: seen.append((runs, left))) for number in jobs]
+found = [shrink(recipe, number, math.inf, lambda runs, left: seen.append((runs, left))) for number in jobs]
 after = found[0].after
 print(json.dumps({
     "found": [asdict(one) for one in found],
@@ -50,8 +50,8 @@ print(json.dumps({
 # name, nodes, seconds, jobs
 BUGS = [
     ("vote reply before it is durable", 5, 3, [1]),
-    ("commands are answered with another's result", 5, 5, [1]),
-    ("votes twice in a term", 3, 3, [1, 2]),
+    ("commands are answered with another's result", 5, 5, [1, 2]),
+    ("votes twice in a term", 3, 3, [2]),
     (mutated.RAISES.name, 4, 2, [1]),
 ]
 
@@ -70,6 +70,7 @@ def test_shrunk_run_has_the_same_violation_and_is_minimal(name, nodes, seconds, 
     assert told["before"] is not None
     assert shrunk["promise"] == told["before"][0]
     assert shrunk["complete"]
+    assert shrunk["runs"] < 4 * shrunk["decisions_before"]
     broken, decisions = told["after"]
     assert broken == told["before"]
     assert sorted(decisions) == shrunk["after"]["only"], "each decision that is left is carried out"
