@@ -20,6 +20,7 @@ from quorate.raft.role import Role
 from quorate.raft.snapshots import Snapshots
 from quorate.transport_sim.checks.step import Step
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.machine import SnapshotMachine
 from tests.support.edits import edit_method
 from tests.support.scenario import Scenario
 
@@ -170,6 +171,17 @@ def test_member_that_contradicts_its_word_is_caught(plant, script, bug, statemen
     plant(*bug)
     with pytest.raises(InvariantError, match=f"S10: .* although .*{statement}"):
         run(lambda cluster: (script(cluster), cluster.run(2 * E)))
+
+
+@pytest.mark.parametrize(
+    ("commands", "promise"),
+    [("[:-2]", "N4"), ("[-2::-1]", "N4"), ("[:-1] + [b'extra']", "S5")],
+    ids=["too few", "reordered", "too many"],
+)
+def test_snapshot_that_restores_other_commands_is_caught(plant, commands, promise):
+    plant(SnapshotMachine.restore, "[:-1]", commands)
+    with pytest.raises(InvariantError, match=f"{promise}: .*n3"):
+        run(install_snapshot)
 
 
 @pytest.mark.contract("L2")
