@@ -377,6 +377,8 @@ class Node:
     def pass_time(self, now: int) -> int:
         """Advance the node's time, which never goes backwards even if the caller's clock does (contract E9)."""
         if now > self.now:
+            if now - self.now > self.config.election_timeout_ms:
+                self.reads.note_idle(self.now, now)
             self.now = now
         return self.now
 

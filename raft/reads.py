@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .node import Node
 
 GRACE_TIMEOUTS = 4  # read timeout, in election timeouts: enough for an election and another round
+SUSPENDED_TIMEOUTS = 3  # longer than any election timer
 
 UNCONFIRMED = "no leader confirmed it in time"
 BEHIND = const("this node did not apply the entries committed before the read in time")
@@ -68,6 +69,8 @@ class Reads:
         # The commit index as of a heartbeat, kept until the state machine has applied it.
         self._expected: "tuple[int, int, int] | None" = None  # (index, time in milliseconds, leader's term)
         self._heard_round = (0, 0, 0)  # the last heartbeat round received: term, number, time
+        self._suspended_ms = 0  # when this node last ran before its latest suspension
+        self._backlog_until_ms = 0  # until when a message may be one that has waited since then
         self.pending = 0
         self.served = 0
         self.served_by_lease = 0
@@ -158,19 +161,27 @@ class Reads:
         self._leased = []
         self._asked = []
 
+    def note_idle(self, since_ms: int, now: int) -> None:
+        """Record that this node has not run since `since_ms`. If it was suspended, old messages are waiting for it."""
+        config = self._node.config
+        if now - since_ms > (SUSPENDED_TIMEOUTS + config.quiescent_timeouts) * config.election_timeout_ms:
+            self._suspended_ms = since_ms
+            self._backlog_until_ms = now + config.election_timeout_ms
+
     def heard_commit(self, message: "Heartbeat", now: int) -> None:
         """Record the commit index from a new heartbeat round, and the time at which it was known to be current.
 
-        That time is now, unless the leader announces a pause: it learns only after the pause whether it was still the
-        leader (contract L4). It does know that all members acknowledged the previous round, so that round's time is
-        used.
+        That time is the round's arrival, unless the leader announces a pause: it learns only after the pause whether it
+        was still the leader (contract L4). It does know that all members acknowledged the previous round, so that
+        round's time is used.
         """
         term, number, moment_ms = self._heard_round
         if term == message.term and number >= message.round:
             return  # a late heartbeat, which looks new to a follower that has campaigned in between
-        self._heard_round = (message.term, message.round, now)
+        arrived_ms = self._suspended_ms if now < self._backlog_until_ms else now
+        self._heard_round = (message.term, message.round, arrived_ms)
         if not message.pause_ms:
-            moment_ms = now
+            moment_ms = arrived_ms
         elif (term, number) != (message.term, message.round - 1):
             return  # this node has restarted since it acknowledged that round
         self._expect(message.commit, moment_ms, message.term)

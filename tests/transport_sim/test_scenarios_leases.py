@@ -335,3 +335,30 @@ def test_idle_cluster_serves_lease_and_linearizable_reads():
         assert cluster.traffic.sent["Heartbeat"] == asked
         cluster.expect_success(cluster.read("n1", LINEARIZABLE))
         assert cluster.traffic.sent["Heartbeat"] > asked
+
+
+@pytest.mark.contract("L5")
+@pytest.mark.parametrize("suspended", ["n1", "n3"], ids=["leader", "follower"])
+def test_heartbeats_that_waited_for_a_suspended_member_do_not_make_it_current(suspended):
+    with Scenario(election_timeout_ms=E) as cluster:
+        cluster.elect("n1")
+        cluster.run(E)
+        cluster.pause(suspended, 20 * E)
+        cluster.run(E)
+        cluster.run_until(lambda: cluster.leader() not in (None, suspended))
+        cluster.run(E)
+        cluster.isolate(suspended)  # as when its socket buffers are full
+        cluster.expect_success(cluster.propose(cluster.leader()))
+        written_ms = cluster.now_ms
+        cluster.run_until(lambda: not cluster.host(suspended).is_paused, 20 * E)
+        cluster.run(10)
+
+        read = cluster.read(suspended, "stale")
+        cluster.expect_success(read)
+        assert read.result[1] >= cluster.now_ms - written_ms
+
+        cluster.heal()
+        cluster.run(2 * E)
+        read = cluster.read(suspended, "stale")
+        cluster.expect_success(read)
+        assert read.result[1] < E

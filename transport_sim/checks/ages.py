@@ -14,6 +14,8 @@ from quorate.raft.messages import Heartbeat
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 
+UNNOTICED_TIMEOUTS = 3  # how long a heartbeat may wait for a suspended node, and still count as new (L5)
+
 
 class Known:
     """The checker's record of the heartbeat rounds that a node has seen since it last started.
@@ -21,7 +23,7 @@ class Known:
     Attributes:
         moments_ms: when the node sent or received each round, by its own clock.
         since_us: for each round, a point in virtual time; the round covers every entry committed before that point.
-        heard: heartbeats received but not yet handled.
+        heard: heartbeats received but not yet handled, each with the time of its arrival.
         newest: the term and number of a round that has made the node current; no round up to that may do so again.
         round: the last round that the node sent.
         current_ms: when the node last claimed to be up to date.
@@ -30,7 +32,7 @@ class Known:
     def __init__(self) -> None:
         self.moments_ms: list[int] = []
         self.since_us: list[int] = []
-        self.heard: list[Heartbeat] = []
+        self.heard: list[tuple[Heartbeat, int]] = []
         self.newest = (0, 0)
         self.round = 0
         self.current_ms: int | None = None
@@ -68,7 +70,7 @@ class Ages:
         self._known[host.id] = Known()
 
     def heard(self, host: Host, heartbeat: Heartbeat) -> None:
-        self._known[host.id].heard.append(heartbeat)
+        self._known[host.id].heard.append((heartbeat, max(host.now_ms, host.node.now)))
 
     def turn_ended(self, host: Host) -> None:
         while len(self._committed_us) < len(self._committed):
@@ -105,13 +107,15 @@ class Ages:
                 moments_ms.append(node.now)
                 true_us.append(self._now_us())
                 known.add(node.now, self._now_us())
-        for heartbeat in known.heard:
+        tolerated_ms = (UNNOTICED_TIMEOUTS + node.config.quiescent_timeouts) * node.config.election_timeout_ms
+        for heartbeat, arrived_ms in known.heard:
             if (heartbeat.term, heartbeat.round) > known.newest:
-                known.add(node.now, self._covered_until(heartbeat))
+                has_waited = node.now - arrived_ms > tolerated_ms
+                known.add(arrived_ms if has_waited else node.now, self._covered_until(heartbeat))
         if known.heard and node.reads.current_ms == node.now != known.current_ms and leading is None:
             if known.moments_ms[-1] != node.now:
-                raise InvariantError("L5", f"{host.id} counts as current because of the late {known.heard[-1]!r}")
-            known.newest = max(known.newest, min((each.term, each.round) for each in known.heard))
+                raise InvariantError("L5", f"{host.id} counts as current because of the late {known.heard[-1][0]!r}")
+            known.newest = max(known.newest, min((each.term, each.round) for each, _ in known.heard))
         known.heard.clear()
 
     def _covered_until(self, heartbeat: Heartbeat) -> int:
@@ -124,12 +128,14 @@ class Ages:
     def _check(self, host: Host, known: Known, moment_ms: int) -> None:
         """Check that a node has applied every entry that its heartbeat rounds cover as of `moment_ms`."""
         position = bisect_right(known.moments_ms, moment_ms) - 1
-        if position < 0:
+        if not known.moments_ms:
             raise InvariantError("L5", f"{host.id} reports its staleness without having heard from a leader")
-        # Clocks show whole milliseconds, and the round may have begun at the very end of one.
-        elapsed_ms = max(moment_ms - known.moments_ms[position] - 1, 0)
-        since_us = known.since_us[position] + host.lasts_us(elapsed_ms)
-        since_us = min(since_us, self._now_us())  # a clock jump can push this into the future
+        bounds_us = known.since_us[position + 1 :]  # a node may backdate a round that has waited for it
+        if position >= 0:
+            # Clocks show whole milliseconds, and the round may have begun at the very end of one.
+            elapsed_ms = max(moment_ms - known.moments_ms[position] - 1, 0)
+            bounds_us.append(known.since_us[position] + host.lasts_us(elapsed_ms))
+        since_us = min(*bounds_us, self._now_us())  # a clock jump can push a bound into the future
         owed = bisect_left(self._committed_us, since_us) - 1
         applied = host.node.log.applied_index
         if applied < owed:

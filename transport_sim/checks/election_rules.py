@@ -10,6 +10,7 @@ from quorate.raft.candidate import Candidate, PreCandidate
 from quorate.raft.follower import Follower
 from quorate.raft.members.leader_loss import MemberDown
 
+from .ages import UNNOTICED_TIMEOUTS
 from .quorums import is_quorum, voter_sets_of
 from .step import Step
 
@@ -26,6 +27,7 @@ class ElectionRules:
         self._started_ms = node.now
         self._promised_ms = node.now + node.config.lease_promise_ms if node.term else 0
         self._heard_ms = 0  # the last contact with a leader
+        self._regained_ms = 0  # the last one that ended a long silence
         self.sticky_ms = 0  # until when that contact, or a leader's with its quorum, rules out elections
         self._round = (0, 0)  # the newest heartbeat, by term and round
         self._transfer_term = 0  # the last term in which the node was asked to take over
@@ -54,6 +56,8 @@ class ElectionRules:
     def heard_leader(self, message: wire.Message) -> None:
         now, role = self._node.now, self._node.role
         self._require(type(role) is Follower and role.leader == message.sender, "E7", "does not follow its leader")
+        if now - self._heard_ms > UNNOTICED_TIMEOUTS * self._timeout_ms:
+            self._regained_ms = now
         self._heard_ms, self.sticky_ms = now, now + self._timeout_ms
         self._require(role.hears_leader(self.sticky_ms - 1), "E6", "would help to depose a leader that it hears")
         if self._step.owed:  # it takes back the pre-votes that wait for the disk
@@ -73,7 +77,7 @@ class ElectionRules:
             self._round = (message.term, message.round)
             if message.pause_ms:
                 self._check_timer_restarted(2 * message.pause_ms)
-            elif message.commit <= node.log.readable_index:
+            elif message.commit <= node.log.readable_index and node.now >= self._regained_ms + self._timeout_ms:
                 self._require(node.staleness_ms(node.now) == 0, "L5", "has applied everything, but counts as stale")
 
     def on_member_down(self, message: MemberDown) -> None:
