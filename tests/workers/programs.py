@@ -68,6 +68,8 @@ class Calls(Workload):
             if (copy is not None) != needs_copy:
                 return f"the copy of {worker} is {copy}"
             if copy and copy not in self._equal_copies:  # once is enough, since other workloads may never stop writing
+                if worker.site.host.machine.is_restoring:
+                    return f"the owner's state for {worker} is being restored"
                 if b"".join(copy._sessions.snapshot()) != b"".join(worker.site.host.sessions.snapshot()):
                     return f"the copy of {worker} differs from the owner's state"
                 self._equal_copies.add(copy)
