@@ -96,6 +96,7 @@ class Node:
         self.vote = restored.vote
         self.prng = Prng(seed)
         self.now = now
+        self._batch_ms = now  # when the last batch of input ended
         self.extensions: "dict[type, object]" = {}
         self.dropped: "dict[str, int]" = {}
         self.answers: "list[Answer]" = []
@@ -319,6 +320,7 @@ class Node:
 
     def ready(self) -> "Ready | None":
         """Drain and return all pending effects, or None if there are none. Call after each batch of input."""
+        self._batch_ms = self.now
         self.role.replicate(self.now)
         if self.reads.pending:
             self.reads.serve(self.now)
@@ -377,8 +379,8 @@ class Node:
     def pass_time(self, now: int) -> int:
         """Advance the node's time, which never goes backwards even if the caller's clock does (contract E9)."""
         if now > self.now:
-            if now - self.now > self.config.election_timeout_ms:
-                self.reads.note_idle(self.now, now)
+            if now - self._batch_ms > self.config.election_timeout_ms:
+                self.reads.note_idle(self._batch_ms, now)
             self.now = now
         return self.now
 

@@ -162,7 +162,7 @@ class Reads:
         self._asked = []
 
     def note_idle(self, since_ms: int, now: int) -> None:
-        """Record that this node has not run since `since_ms`. If it was suspended, old messages are waiting for it."""
+        """Record that this node has had no input since `since_ms`. If it was suspended, old messages are waiting."""
         config = self._node.config
         if now - since_ms > (SUSPENDED_TIMEOUTS + config.quiescent_timeouts) * config.election_timeout_ms:
             self._suspended_ms = since_ms

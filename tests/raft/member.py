@@ -257,7 +257,7 @@ def only(kind, sent):
 BACK_REFERENCES = ("_leader", "_node", "leading")
 
 
-def picture(thing, without=("dropped", "events", "now", "node")):
+def picture(thing, without=("dropped", "events", "now", "_batch_ms", "node")):
     """All of an object's state as plain, comparable values; `without` names what may differ."""
     if isinstance(thing, (list, tuple)):
         return [picture(item, without) for item in thing]

@@ -247,7 +247,7 @@ def test_member_with_an_active_leader_denies_its_vote_to_an_unknown_peer(role):
 @EVERY_ROLE
 def test_wrong_incarnation_message_from_any_sender_changes_no_state(role):
     member = role()
-    told = ("dropped", "events", "now", "node", "_refused_for")  # observers are, once
+    told = ("dropped", "events", "now", "_batch_ms", "node", "_refused_for")  # observers are, once
     before = picture(member.node, told)
 
     assert member.hear(WrongIncarnation("z", 9, 7), WrongIncarnation("b", 9, 7)) == []

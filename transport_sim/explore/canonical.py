@@ -50,6 +50,7 @@ LEFT_OUT: dict[type, frozenset[str]] = {
             "dropped",  # only a statistic
             "extensions",  # there are no extensions
             "reads",  # there are no reads
+            "_batch_ms",  # only dates stale reads
             "eligibility",  # leases are off, so there are no lease promises
             "identity",  # there are no incarnations
             "features",  # all members run the same version
