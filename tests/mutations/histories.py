@@ -8,6 +8,10 @@ SILENCE = (
     "tests/transport_sim/test_scenarios_quiescence.py"
     "::test_follower_of_a_deposed_quiescent_leader_does_not_understate_staleness"
 )
+SUSPENSION = (
+    "tests/transport_sim/test_scenarios_leases.py"
+    "::test_heartbeats_that_waited_for_a_suspended_member_do_not_make_it_current"
+)
 
 HISTORIES = (
     in_core(
@@ -60,6 +64,13 @@ HISTORIES = (
         "reads",
         "        return None if self.current_ms is None else now - self.current_ms\n",
         "        return None if self.current_ms is None else 0\n",
+    ),
+    in_core(
+        "heartbeats that waited for a suspended member count as new",
+        "reads",
+        "self._suspended_ms if now < self._backlog_until_ms else now",
+        "now",
+        SUSPENSION,
     ),
     Mutation(
         "a deposed leader calls its followers current after its silence",
