@@ -44,7 +44,7 @@ def steps(seed, count):
         Step("shuffled", 5, f"pytest --tier fast -n auto --dist worksteal --random-order --random-order-seed={seed}"),
         Step(
             "extended",
-            150,
+            120,
             f"{PYTEST} --tier extended -n 4 --dist loadgroup --no-loadscope-reorder --durations 20",
             f"{faults} QUORATE_BASE={NO_CHANGES}",
             resumes=True,
@@ -55,7 +55,7 @@ def steps(seed, count):
         ),
         _tests(
             "storage",
-            15,
+            8,
             "storage/test_kill.py storage/test_rot.py storage/test_crashes.py storage/test_interrupted_starts.py",
             "QUORATE_KILLS=200 QUORATE_ROT_EXAMPLES=20000 QUORATE_CRASH_SEED=1",
         ),
