@@ -55,6 +55,18 @@ def test_watch_that_another_member_serves_survives_a_takeover_there():
         assert events
 
 
+@pytest.mark.contract("H3")
+def test_first_call_does_not_wait_for_a_member_that_has_no_configuration_yet():
+    with scripted(3, machine=First, join="auto") as service:
+        service.network.cut.add(("n2", "n1"))
+        *_, worker = [site.start() for site in service.sites.values()]
+        service.expect("M18", lambda: not worker.site.host.node.configuration.members and "n3 has not bootstrapped")
+        assert not service.sites["n1"].host.node.configuration.members
+        service.scheduler.after(100_000, service.network.heal)
+
+        result(worker, worker.calls.put("key", "value"), seconds=2)
+
+
 @pytest.mark.parametrize("error", [InvariantError("D1", "planted"), TypeError("planted")], ids=["violation", "bug"])
 def test_error_in_the_launch_of_an_outdated_worker_fails_the_run(error):
     def load(first):

@@ -45,7 +45,6 @@ from quorate.transport_zmq.refusal import (
     MESSAGE_KIND,
     NOT_ADMIN,
     ROLE,
-    SENDER,
     TOO_LARGE,
     TOO_MANY_CLIENTS,
     Refusal,
@@ -92,7 +91,6 @@ from .translation import (
     BATCHABLE_COMMAND,
     CONSISTENCIES,
     Translator,
-    adds_learner,
     farewell,
     manages_tokens,
     message_of,
@@ -123,6 +121,7 @@ _LEADER_KINDS = frozenset((PROPOSE, CHANGE, TRANSFER, LEAVE))
 _LEADER_MESSAGES = (Propose, ChangeMembership, TransferLeadership)
 
 Forward = Callable[[Any], None]  # sends a message to the leader; the result of a proposal comes back encoded
+Screen = Callable[[list[Request]], RaftError | None]  # returns an error to answer with; raises `Refusal` for silence
 
 
 class ClientPort:
@@ -263,21 +262,23 @@ class ClientPort:
             security.verifier.revoked = revocations
             revocations.on_revoked = self.keys_changed
 
-    def serve(self, connection: str, member: str, frame: bytes, send: Send, is_joining: bool = False) -> None:
+    def serve(self, connection: str, member: str, frame: bytes, send: Send, screen: Screen | None = None) -> None:
         """Serve a frame of requests from an authenticated member, which may do everything that an admin may.
 
         Args:
             connection: identifies the sequence in which the requests are numbered.
             send: sends a frame of answers back.
-            is_joining: whether the sender is not a member yet, so that it may only ask to be added.
+            screen: for a sender that may not be a member.
         """
         try:
             cluster, requests = self._requests_in(frame)
-            if is_joining and not all(adds_learner(request, member) for request in requests):
-                raise Refusal(SENDER, f"{member} is not a member, so it may only ask to join")
+            error = None if screen is None else screen(requests)
             caller = self._callers.get(connection) or self._new_caller(connection, send)
         except Refusal as refusal:
             self._network.statistics.refuse(refusal.reason, refusal.detail, member)
+            return
+        if error is not None:
+            self._answer_error(caller, [request.number for request in requests], error)
             return
         self._forward = None  # forwarding again could go in circles
         self._serve(caller, None, cluster, requests, len(frame), lambda: member)
