@@ -10,7 +10,7 @@ from quorate.actors.errors import TookEffect
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.member.changes import Changes
-from quorate.member.guests.visit import MemberEnd, NotReached
+from quorate.member.guests.visit import TICK_S, MemberEnd, NotReached
 from quorate.member.lifecycle import Lifecycle, ProcessPorts
 from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.raft.machines import kv_commands
@@ -159,8 +159,10 @@ class Guests(Workload):
         site = self.service.sites[process.attachment.member]
         if process.node.has_replayed and site.runtime is not None and site.runtime.node.current_ms is not None:
             least_s = (site.host.now_ms - site.runtime.node.current_ms) / 1000
-            if Exemption.CLOCK_SET_BACK.covers(set_back_ms := guest.site.host.clock.set_back_ms):
-                least_s -= set_back_ms / 1000
+            since_us = (self.service.now_s() - 2 * TICK_S) * 1e6  # they have compared their clocks since then
+            ahead_s = sum(by_us for at_us, by_us, _ in site.host.forward_jumps if at_us >= since_us) / 1e6
+            if Exemption.CLOCK_JUMP.covers(jumps_s := ahead_s + guest.site.host.clock.set_back_ms / 1000):
+                least_s -= jumps_s
             if process.staleness_s is not None and process.staleness_s < least_s - 0.002:  # both clocks round
                 raise InvariantError("H9", f"{guest} is {least_s} s stale, and reports {process.staleness_s}")
 

@@ -354,8 +354,8 @@ class Queues(Workload):
 
     def _jumps_s(self, since_s=0):
         """Return how far leaders' clocks have jumped forward, which shortens delays and leases in true time."""
-        jumps = [jump for site in self.service.sites.values() for jump in site.host.jumps_as_leader]
-        return sum(by_us for at_us, by_us in jumps if at_us >= since_s * 1e6) / 1e6
+        jumps = [jump for site in self.service.sites.values() for jump in site.host.forward_jumps]
+        return sum(by_us for at_us, by_us, has_led in jumps if has_led and at_us >= since_s * 1e6) / 1e6
 
     def _latest_log_time_s(self):
         return self.service.now_s() + self._jumps_s()

@@ -25,7 +25,7 @@ class Exemption(Enum):
     HIDDEN_CLUSTER = "empty members that cannot find the cluster, or else the check for a second cluster"
     UNBOUND_DISK = "a disk of another kind under an id that is not bound"
     WILD_CLOCK = "lease reads if clocks jump, locks also if they drift; jobs for two TTLs after a leader's jump"
-    CLOCK_SET_BACK = "the time by which a clock was set back, in the limits of staleness, tenures and transfers"
+    CLOCK_JUMP = "a backward jump, in the limits of staleness, tenures and transfers; a forward one, in a guest's"
     VOLATILE_DISK = "restarts without a replacement, if disks never sync"
     UNSYNCED_ENTRY = "the checks of a single history, once a power loss has dropped a committed entry"
     AMNESIA = "the checks of a single history, in the drills that roll disks back or empty most of them"

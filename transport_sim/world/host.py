@@ -111,7 +111,7 @@ class Host:
         had_another_disk: whether the host's disk was ever replaced.
         level: the minimum level of the events that the host observes.
         changes: counts starts, stops, pauses and clock jumps on this host.
-        jumps_as_leader: when its clock has jumped forward while it led, and how far, in microseconds.
+        forward_jumps: when its clock has jumped forward and how far, in microseconds, and whether it led then.
         restoring_us: the duration of a restore; random if None.
         failing_snapshots: overrides `Setting.failing_snapshots` unless None.
         is_overloaded: whether every batch is delayed, and applies only one command.
@@ -141,7 +141,7 @@ class Host:
         self.previous: Callable[[], Any] | None = None
         self.starts = 0
         self.changes = 0
-        self.jumps_as_leader: list[tuple[int, int]] = []
+        self.forward_jumps: list[tuple[int, int, bool]] = []
         self.restoring_us: int | None = None
         self.failing_snapshots: float | None = None
         self.snapshot_us: int | None = None
@@ -475,8 +475,8 @@ class Host:
         self.changes += 1
         if self.actor is not None:
             self.timer.follow_clock()
-            if by_us > 0 and self.node.leading is not None:
-                self.jumps_as_leader.append((self.clock.true_us, by_us))
+            if by_us > 0:
+                self.forward_jumps.append((self.clock.true_us, by_us, self.node.leading is not None))
         if self._world.trace is not None:
             direction = "forward" if by_us >= 0 else "back"
             self._world.trace.record("clock", node=self.id, direction=direction, microseconds=abs(by_us))

@@ -226,7 +226,7 @@ class SimClock:
 
     def may_last_us(self, milliseconds: int) -> int:
         """Like `lasts_us`, for a timeout. A clock that was set back prolongs it, and no member can notice."""
-        if Exemption.CLOCK_SET_BACK.covers(self.set_back_ms):
+        if Exemption.CLOCK_JUMP.covers(self.set_back_ms):
             milliseconds += self.set_back_ms
         return self.lasts_us(milliseconds)
 
