@@ -16,18 +16,16 @@ from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.signals import NodeSignals
 from quorate.client.connections.node import About, Argument, NodeConnection, Reply
 from quorate.client.links import ANSWER_S
-from quorate.raft.errors import OutcomeUnknown, ReadFailed
+from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.machines.session_commands import CLOSING_LEVEL
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.errors import InvalidAddress
-from quorate.transport_zmq.refusal import SENDER, Refusal
 from quorate.transport_zmq.server.client_port import ClientPort
-from quorate.transport_zmq.server.translation import CONSISTENCIES, adds_learner
 from quorate.transport_zmq.sockets.address import Address, is_board
 from quorate.transport_zmq.sockets.client_listener import FULL, SENT
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.calls import CALLS, NUMBERED_LEVEL, RESULTS, Part
-from quorate.transport_zmq.wire.client_codec import CHANGE, HELLO, PROPOSE, WATCH, Request
+from quorate.transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
 from quorate.transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
@@ -37,7 +35,6 @@ TOO_OLD = (
     "it has not confirmed that it accepts calls from other members; if it runs Quorate 0.1, upgrade it, "
     "or transfer the leadership to a newer member"
 )
-_QUERY_KINDS = (*CONSISTENCIES, WATCH, HELLO)  # the requests that a member may send to any other
 
 
 class MemberNode(Protocol):
@@ -246,18 +243,9 @@ class Forwarding(MemberConnections):
             receive_results = self.relayed.get(part.stream, self.receive_results)
             receive_results(sender, part)
         else:
-            screen = None if sender in self._node.configuration.members else partial(self._screen_outsider, sender)
+            is_joining = sender not in self._node.configuration.members
             answer = partial(self._answer, sender, part.stream)
-            self.port.serve(f"{sender} {part.stream}", sender, part.data, answer, screen)
-
-    def _screen_outsider(self, sender: str, requests: list[Request]) -> ReadFailed | None:
-        """Let a node that is not in the configuration do nothing but ask to be added."""
-        if all(adds_learner(request, sender) for request in requests):
-            return None
-        if not self._node.configuration.members and all(request.kind in _QUERY_KINDS for request in requests):
-            # The sender may well be a member. Silence would hold its call up for a whole attempt.
-            return ReadFailed("this node does not know its cluster's members yet")
-        raise Refusal(SENDER, f"{sender} is not a member, so it may only ask to join")
+            self.port.serve(f"{sender} {part.stream}", sender, part.data, answer, is_joining=is_joining)
 
     def _answer(self, member: str, stream: int, _: object, frame: bytes) -> str:
         self._answers += 1

@@ -96,6 +96,7 @@ from .translation import (
     message_of,
     of_encoded,
     queries_in,
+    screen_outsider,
     sets_quota,
 )
 from .unread import RETRY_S, Unread
@@ -121,7 +122,6 @@ _LEADER_KINDS = frozenset((PROPOSE, CHANGE, TRANSFER, LEAVE))
 _LEADER_MESSAGES = (Propose, ChangeMembership, TransferLeadership)
 
 Forward = Callable[[Any], None]  # sends a message to the leader; the result of a proposal comes back encoded
-Screen = Callable[[list[Request]], RaftError | None]  # returns an error to answer with; raises `Refusal` for silence
 
 
 class ClientPort:
@@ -262,17 +262,17 @@ class ClientPort:
             security.verifier.revoked = revocations
             revocations.on_revoked = self.keys_changed
 
-    def serve(self, connection: str, member: str, frame: bytes, send: Send, screen: Screen | None = None) -> None:
+    def serve(self, connection: str, member: str, frame: bytes, send: Send, is_joining: bool = False) -> None:
         """Serve a frame of requests from an authenticated member, which may do everything that an admin may.
 
         Args:
             connection: identifies the sequence in which the requests are numbered.
             send: sends a frame of answers back.
-            screen: for a sender that may not be a member.
+            is_joining: whether the sender is not a member yet, so that it may only ask to be added.
         """
         try:
             cluster, requests = self._requests_in(frame)
-            error = None if screen is None else screen(requests)
+            error = screen_outsider(requests, member, self._actor) if is_joining else None
             caller = self._callers.get(connection) or self._new_caller(connection, send)
         except Refusal as refusal:
             self._network.statistics.refuse(refusal.reason, refusal.detail, member)

@@ -36,11 +36,12 @@ from quorate.raft.machines.session_commands import (
 from quorate.raft.machines.session_table import APPLIED, UNSUPPORTED, Reply
 from quorate.raft.machines.side_store import decode_query
 from quorate.transport_zmq.errors import NotAnswerable
-from quorate.transport_zmq.refusal import MALFORMED, Refusal
+from quorate.transport_zmq.refusal import MALFORMED, SENDER, Refusal
 from quorate.transport_zmq.sockets.address import is_board
 from quorate.transport_zmq.wire.client_answers import DONE, decode_changes, of_reply
 from quorate.transport_zmq.wire.client_codec import (
     CHANGE,
+    HELLO,
     PROPOSE,
     READ,
     READ_LEASE,
@@ -57,6 +58,8 @@ _MAX_JOIN_BYTES = 2048  # enough for one change with the longest id and address
 
 CONSISTENCIES = {READ: LINEARIZABLE, READ_LEASE: LEASE, READ_STALE: STALE}
 """The consistency of each kind of read."""
+
+_QUERY_KINDS = (*CONSISTENCIES, WATCH, HELLO)  # the requests that a member may send to any other
 
 BOARD_LEVEL = 3
 """The lowest feature level at which boards can be added; older releases cannot reach them."""
@@ -118,7 +121,22 @@ def message_of(
     return WaitFor(query, reply) if kind == WATCH else Read(query, CONSISTENCIES[kind], reply)
 
 
-def adds_learner(request: Request, member: str) -> bool:
+def screen_outsider(requests: list[Request], sender: str, node: NodeActor | None) -> ReadFailed | None:
+    """Return the error that answers a sender that is not in the configuration, or None if it only asks to be added.
+
+    Raises:
+        Refusal: the requests get no answer.
+    """
+    if all(_adds_learner(request, sender) for request in requests):
+        return None
+    knows_members = node is not None and bool(node.configuration.members)
+    if not knows_members and all(request.kind in _QUERY_KINDS for request in requests):
+        # The sender may well be a member. Silence would hold its call up for a whole attempt.
+        return ReadFailed("this node does not know its cluster's members yet")
+    raise Refusal(SENDER, f"{sender} is not a member, so it may only ask to join")
+
+
+def _adds_learner(request: Request, member: str) -> bool:
     """Whether a request does nothing but add this member as a learner."""
     if request.kind != CHANGE or type(request.argument) is not bytes or len(request.argument) > _MAX_JOIN_BYTES:
         return False
