@@ -127,7 +127,7 @@ def screen_outsider(requests: list[Request], sender: str, node: NodeActor | None
     Raises:
         Refusal: the requests get no answer.
     """
-    if all(_adds_learner(request, sender) for request in requests):
+    if all(adds_learner(request, sender) for request in requests):
         return None
     knows_members = node is not None and bool(node.configuration.members)
     if not knows_members and all(request.kind in _QUERY_KINDS for request in requests):
@@ -136,7 +136,7 @@ def screen_outsider(requests: list[Request], sender: str, node: NodeActor | None
     raise Refusal(SENDER, f"{sender} is not a member, so it may only ask to join")
 
 
-def _adds_learner(request: Request, member: str) -> bool:
+def adds_learner(request: Request, member: str) -> bool:
     """Whether a request does nothing but add this member as a learner."""
     if request.kind != CHANGE or type(request.argument) is not bytes or len(request.argument) > _MAX_JOIN_BYTES:
         return False
