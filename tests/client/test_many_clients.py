@@ -33,6 +33,20 @@ def test_leader_search_backs_off(closing, tmp_path):
     assert node.statistics.client_requests < 40
 
 
+def test_status_poll_starts_no_leader_search_while_a_member_is_down(closing, tmp_path):
+    """The search would have backed off by the time that a write needs it."""
+    (node,) = cluster(closing, tmp_path, ids=["n1"])
+    leading([node])
+    client = closing(Client([node.port.address, f"127.0.0.1:{free_ports(1)[0]}"], discover=False))
+    client.get("k", timeout=30.0)
+    before = node.statistics.client_requests
+
+    answers = client.status(30.0)
+
+    assert [answer.node is not None for answer in answers] == [True, False]
+    assert node.statistics.client_requests - before == 1
+
+
 def test_many_concurrent_clients_are_served_over_one_connection_each(closing, tmp_path):
     nodes = cluster(closing, tmp_path)
     put(nodes, b"k", b"v")

@@ -193,7 +193,8 @@ class ClusterConnections(RemoteLinks):
             left_s = (soon if self._ready or self._refusal is not None else latest).left_s
             if not left_s:
                 break
-            await self.wait(self.version, left_s)
+            # Not `self.wait`: status polls would make the search for a leader back off while a member is down.
+            await super().wait(self.version, left_s)
 
     async def about(self, deadline: Deadline) -> About:
         """Wait until a node is ready, and return what it reports about itself.
