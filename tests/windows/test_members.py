@@ -12,13 +12,13 @@ pytestmark = pytest.mark.contract("W2")
 
 @pytest.fixture
 def start(wine):
-    """Starts `replica.py` with these variables."""
+    """Starts `replica.py` on a machine, with these variables."""
     program = wine.folder / "replica.py"
     program.write_bytes(Path(__file__).with_name(program.name).read_bytes())
     started = []
 
-    def start(**variables):
-        started.append(wine.start("python", program, **variables))
+    def start(machine, **variables):
+        started.append(machine.start("python", program, **variables))
         return started[-1]
 
     yield start
@@ -32,34 +32,38 @@ def cluster(size):
     return [{"QUORATE_NAME": name, "QUORATE_PEERS": listed, "QUORATE_DATA_DIR": rf"données\{name}"} for name in peers]
 
 
-def test_three_members_outlive_their_leader_which_then_catches_up(start):
-    members = {start(**variables): variables for variables in cluster(3)}
+def test_three_members_outlive_their_leader_which_then_catches_up(wine, start):
+    places = zip([wine, wine.neighbour("second"), wine.neighbour("third")], cluster(3), strict=True)
+    members = {start(machine, **variables): (machine, variables) for machine, variables in places}
     assert [member.ask("add before") for member in members] == ["1", "2", "3"]
     leader = until(lambda: next((member for member in members if member.ask("leads?") == "True"), None))
 
     leader.kill()
 
     assert [member.ask("add after") for member in members if member is not leader] == ["4", "5"]
-    assert start(**members[leader]).ask("all") == "before before before after after"
+    machine, variables = members[leader]
+    machine.reboot()
+    assert start(machine, **variables).ask("all") == "before before before after after"
 
 
-def test_member_keeps_its_data_through_a_stop_and_a_kill(start):
+def test_member_keeps_its_data_through_a_stop_and_a_kill(wine, start):
     (variables,) = cluster(1)
-    stopped = start(**variables)
+    stopped = start(wine, **variables)
     assert stopped.ask("add stopped") == "1"
     assert stopped.wait() == 0
 
-    killed = start(**variables)
+    killed = start(wine, **variables)
     assert killed.ask("add killed") == "2"
     killed.kill()
+    wine.reboot()
 
-    assert start(**variables).ask("all") == "stopped killed"
+    assert start(wine, **variables).ask("all") == "stopped killed"
 
 
-def test_two_processes_share_a_directory_and_the_second_takes_it_over(start):
-    first = start(QUORATE_DEV="1")
+def test_two_processes_share_a_directory_and_the_second_takes_it_over(wine, start):
+    first = start(wine, QUORATE_DEV="1")
     assert first.ask("add first") == "1"
-    second = start(QUORATE_DEV="1")
+    second = start(wine, QUORATE_DEV="1")
     assert second.ask("add second") == "2"
     assert first.ask("all") == "first second"
 

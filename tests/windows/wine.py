@@ -5,6 +5,9 @@
     Q:  a virtual environment with Quorate's wheel; see `installation.py`
 
 No drive leads to the rest of Linux's files, so programs see neither the checkout nor /proc.
+
+If a program is killed in the middle of a `select`, Wine 8's server may keep its sockets open for good. So a program
+that must listen on the same port after a kill gets a machine of its own, which is rebooted in between.
 """
 
 import os
@@ -26,13 +29,15 @@ DISABLED = (
     *("mscoree", "mshtml", "winedbg.exe", "winemenubuilder.exe"),  # they need a desktop
     "mountmgr.sys",  # it slows every `stat` down
 )
+# The first program starts Wine's services, which would keep its pipes open.
+REBOOT = f"wineserver --kill; wineserver --wait; wineserver --persistent={WITHIN_S} && wine cmd /c exit"
 
 
 @contextmanager
 def booted(prefix, installation):
     """Yield a `Wine`, and afterwards end all its processes."""
     with ExitStack() as cleanup:
-        wine = Wine(prefix, installation, cleanup)
+        wine = Wine(prefix, {"C:": prefix / "drive_c", "P:": FETCHED / "python", "Q:": installation}, cleanup)
         wine.boot()
         yield wine
 
@@ -40,12 +45,12 @@ def booted(prefix, installation):
 class Wine:
     """Runs Windows programs, in `folder`. An argument that is a `Path` is translated."""
 
-    def __init__(self, prefix, installation, cleanup):
+    def __init__(self, prefix, drives, cleanup):
         self._prefix = prefix
-        self._drives = {"C:": prefix / "drive_c", "P:": FETCHED / "python", "Q:": installation}
+        self._drives = drives
         self._cleanup = cleanup
         self._processes = []
-        self.folder = prefix / "drive_c" / "my project"
+        self.folder = drives["C:"] / "my project"
         self.environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(prefix),
@@ -60,9 +65,17 @@ class Wine:
     def boot(self):
         self._create_prefix()
         self._cleanup.callback(self._shut_down)
-        self._control("wineserver", f"--persistent={WITHIN_S}").check_returncode()
-        # The first program starts Wine's services, which would keep its pipes open.
-        self._control("wine", "cmd", "/c", "exit").check_returncode()
+        self.reboot()
+
+    def reboot(self):
+        """End all programs, and start a new server."""
+        self._control("sh", "-c", REBOOT).check_returncode()
+
+    def neighbour(self, name):
+        """Boot another machine with the same drives."""
+        wine = Wine(self._prefix.with_name(name), self._drives, self._cleanup)
+        wine.boot()
+        return wine
 
     def path(self, path):
         """Return the name that Windows has for a file."""
@@ -97,7 +110,7 @@ class Wine:
         (self._prefix / "dosdevices").mkdir()
         for drive, root in self._drives.items():
             (self._prefix / "dosdevices" / drive.lower()).symlink_to(root)
-        self.folder.mkdir()
+        self.folder.mkdir(exist_ok=True)
 
     def _shut_down(self):
         self._control("wineserver", "--kill")
