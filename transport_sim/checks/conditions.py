@@ -167,7 +167,7 @@ class Conditions:
             voters = [
                 host
                 for host in self.neighbours(hub, since_us)
-                if hub.node.configuration.votes(host.id) and _end_of(host) <= _end_of(hub)
+                if hub.node.configuration.votes(host.id) and _may_elect(host, hub)
             ]
             for size in range(len(voters), -1, -1):
                 for others in combinations(voters, size):
@@ -233,6 +233,11 @@ def _may_lead(host: Host) -> bool:
     configuration = host.node.configuration
     awaits_cluster = host.node.eligibility.must_not_bootstrap  # contract M12
     return configuration.may_lead(host.id) and _is_member(configuration, host) and not awaits_cluster
+
+
+def _may_elect(voter: Host, candidate: Host) -> bool:
+    awaits_cluster = voter.node.eligibility.must_not_bootstrap and not candidate.node.log.last_index  # contract M12
+    return _end_of(voter) <= _end_of(candidate) and not awaits_cluster
 
 
 def _end_of(host: Host) -> tuple[int, int]:
