@@ -180,9 +180,12 @@ def test_replica_that_replays_from_another_default_before_the_first_schema_is_he
 
 
 @pytest.mark.contract("T5")
-def test_rollback_works_after_two_failed_switches_to_an_adopted_replay(no_idle_snapshots):
+@pytest.mark.parametrize("second_factor", [2, 3], ids=["same edit", "another edit"])
+def test_rollback_works_after_two_failed_switches_to_an_adopted_replay(no_idle_snapshots, second_factor):
+    def edited(factor):
+        return compiled(BANK.replace("Payment(amount)", f"Payment({factor} * amount)"))  # no result shows it
+
     first = compiled(BANK)
-    edited = compiled(BANK.replace("Payment(amount)", "Payment(2 * amount)"))  # no result shows it
     releases = Releases(first)
     deposit = first._typed.calls["deposit"].encode((100,), {})
 
@@ -205,9 +208,9 @@ def test_rollback_works_after_two_failed_switches_to_an_adopted_replay(no_idle_s
         cluster.run(10_000)  # the comparisons that follow a start are over
         cluster.expect_success(cluster.propose(payload=deposit))
         cluster.run(100)
-        deploy(edited, snapshot_ms=600_000)
+        deploy(edited(2), snapshot_ms=600_000)
         cluster.run_until(lambda: committed(Mark) == 2, 60_000, "the second attempt")
-        deploy(edited, snapshot_ms=600_000)  # applying waits for the snapshot, which this abandons
+        deploy(edited(second_factor), snapshot_ms=600_000)  # applying waits for the snapshot, which this abandons
         cluster.run_until(lambda: committed(Seal) == 2)
 
         deploy(first, snapshot_ms=0)
