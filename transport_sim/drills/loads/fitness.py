@@ -1,9 +1,10 @@
-"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L2-L4, M4, M5, M10, M17, R5)."""
+"""Drills with a member that is unfit to vote or to lead for a while (contract E12, L1-L5, M4, M5, M10, M17, R5)."""
 
+from copy import copy
 from dataclasses import replace
 
 from quorate.raft.changes import LEARNER, REMOVED, VOTER
-from quorate.raft.driver.requests import LEASE, LINEARIZABLE, Read
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, Read
 from quorate.raft.errors import MemberTooOld, NotCaughtUp, ReadFailed, SilentVoters, TransferFailed, TransferRefused
 from quorate.raft.events.observer import Removed, TransferBegun
 from quorate.raft.messages import Append, Heartbeat, HeartbeatEcho, Message, PreVoteRequest, TimeoutNow
@@ -93,6 +94,9 @@ def late_transfer(drill: Drill) -> None:
     drill.run(TIMEOUT_MS)
     expired = target.sent_of(PreVoteRequest)[-1]
     _expect_ignored(drill, other, expired, "after its pre-vote has expired")
+    premature = copy(order)
+    premature.last_index += 1
+    _expect_ignored(drill, target, premature, "without the leader's last entry")
 
     _mute(drill, target)
     target.host.receive(order)
@@ -155,6 +159,12 @@ def lagging_leader(drill: Drill) -> None:
     drill.cluster.network.heal()
     drill.succeeded([read], "L1", "a read that has outlasted its lease", HEARTBEAT_MS + PROMPT_MS)
 
+    follower = drill.rng.pick(drill.followers)
+    drill.isolate(follower)
+    read = drill.ask(follower, Read, None, LINEARIZABLE)
+    drill.refused([read], ReadFailed, "L1", "a read at an isolated member", START_MS)
+    drill.require("no leader" in str(read.error), "L1", f"an isolated member does not name the cause: {read.error}")
+
 
 def quiescent_leader(drill: Drill) -> None:
     """An idle leader falls silent. A transfer wakes it, so that it repeats an order that was lost."""
@@ -169,6 +179,12 @@ def quiescent_leader(drill: Drill) -> None:
     leader.sent.clear()
     drill.run(pause_ms // 2)
     drill.require(not leader.sent, "L4", "an idle leader does not become quiescent")
+    drill.run(2 * pause_ms)
+    for follower in drill.followers:
+        read = drill.ask(follower, Read, None, STALE)
+        drill.succeeded([read], "L5", "a stale read")
+        _, age_ms = read.result
+        drill.require(age_ms <= 2 * pause_ms, "L5", f"a quiescent follower reports a staleness of {age_ms} ms")
 
     target = drill.rng.pick(drill.followers)
     drill.isolate(target)
