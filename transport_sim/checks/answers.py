@@ -1,5 +1,7 @@
 """Checks that a node answers each request once, and that its errors are true and complete (contract C2, O2)."""
 
+from __future__ import annotations
+
 import re
 from copy import copy
 from functools import cache
@@ -28,14 +30,16 @@ class Answers:
 
     def __init__(self, id: str) -> None:
         self._id = id
-        self._open: dict[object, set[int]] = {}  # with the positions of their unanswered commands or queries
+        self._open: dict[object, type] = {}  # the kind of each, by its token
 
     def watch(self, request: Any) -> None:
         """Wrap the callback of a request that the node is about to handle."""
         kind = type(request)
         reply = request.reply
         count = len(request.commands if kind is requests.ProposeAll else getattr(request, "queries", [request]))
-        unanswered = self._open[request] = set(range(count))
+        unanswered = set(range(count))  # positions of commands or queries
+        token = object()  # the request itself would form a reference cycle with its callback, which slows a run down
+        self._open[token] = kind
 
         def answered(error: Exception | None, result: object, *span: int) -> None:
             positions = range(*span) if span else range(count)
@@ -43,14 +47,14 @@ class Answers:
                 raise InvariantError(PROMISES[kind], f"{self._id} answers a {kind.__name__} twice: {error or result!r}")
             unanswered.difference_update(positions)
             if not unanswered:
-                self._open.pop(request, None)
+                self._open.pop(token, None)
             reply(error, result, *span)
 
         request.reply = answered
 
     def check_stopped(self) -> None:
         """Check a node that has stopped. Callers in its own process would otherwise wait forever."""
-        for kind in map(type, self._open):
+        for kind in self._open.values():
             raise InvariantError(PROMISES[kind], f"{self._id} has stopped without answering a {kind.__name__}")
 
 
