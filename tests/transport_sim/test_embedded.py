@@ -74,6 +74,17 @@ def test_late_messages_do_not_open_local_reads_after_a_restart(cluster, programs
     cluster.run_until(lambda: not programs["n2"].runtime.state.why_not_ready())
 
 
+def test_answer_of_a_failed_member_names_no_source_file(cluster, programs):
+    """It enters the digest and the trace, which must not depend on where Quorate is installed."""
+    cluster.host("n1").disk.fails = True
+
+    write = cluster.propose(at="n1")
+    cluster.expect_settled(write)
+
+    assert "a sync failed" in str(write.error)
+    assert ".py" not in str(write.error)
+
+
 @pytest.mark.contract("H3")
 def test_parts_of_two_answers_are_never_joined(programs, monkeypatch):
     leader, connection = programs["n1"].runtime.forwarding, programs["n2"].runtime.forwarding.connection("n1")

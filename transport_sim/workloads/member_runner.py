@@ -124,8 +124,10 @@ class _MemberActor(SimActor):
     def _stop_with(self, error: Exception) -> None:
         self.kill()
         self._node.actor_stopped.set()
-        self._loop.call_now(self._node.on_failure, type(error), error, error.__traceback__)
-        self._failed(error)
+        traceback = error.__traceback__
+        # With its traceback, the node's answers would name source files, and a run would depend on where they are.
+        self._loop.call_now(self._node.on_failure, type(error), error.with_traceback(None), traceback)
+        self._failed(error.with_traceback(traceback))
 
     def _update_tenure(self, update: Callable[[bool], Tenure | None], has_jobs: bool) -> Tenure | None:
         if self._host.actor is not self or not self._cluster.world.has_clients:
