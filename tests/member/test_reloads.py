@@ -166,6 +166,7 @@ def test_entry_of_the_roster_keeps_its_format():
 
     assert roster.encode(presence) == name
     assert roster.decode(f"{name}.later") == presence
+    assert roster.decode(f"{name}.left") == presence._replace(has_left=True)
 
 
 SHOP = """

@@ -231,6 +231,23 @@ def test_leaving_from_an_attached_process_closes_the_member_everywhere(worker, t
     assert other(ADD) == 2
 
 
+@pytest.mark.contract("H10")
+def test_process_that_misses_a_leave_closes_and_only_a_new_one_joins_again(worker, tmp_path):
+    shared = {"peers": free_peers(2), "wait_ready": False, "join": "auto"}
+    worker(name="n2", data_dir=str(tmp_path / "n2"), **shared)
+    owner, successor, absent = (worker(**shared) for _ in range(3))
+    assert absent(ADD) == 1
+    absent.freeze()
+    owner.exit()
+    assert successor(ADD) == 2
+
+    assert successor("member.leave(60)") is None
+    absent.thaw()
+
+    absent.until("'is closed' in member.why_not_ready")
+    assert worker(**shared)(ADD) == 3
+
+
 @pytest.mark.contract("H12")
 @pytest.mark.parametrize("variable", ["RUN_MAIN", "WERKZEUG_RUN_MAIN"], ids=["django", "flask"])
 def test_child_of_a_reloader_takes_the_jobs_from_its_parent(worker, variable):

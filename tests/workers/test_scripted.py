@@ -1,7 +1,10 @@
 """Scripted runs of workers, for what the random ones rarely or never reach."""
 
+from functools import partial
+
 import pytest
 
+from quorate.actors.client.deadline import Deadline
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import Breaking, First, Second
 from tests.workers.scripts import result, scripted, start, until_ready
@@ -27,6 +30,24 @@ def test_refused_rollback_spares_the_old_workers_with_that_code():
 
         assert site.workers == [old, new]
         assert result(old, old.calls.propose(b"x")) == 1
+
+
+@pytest.mark.contract("H10")
+def test_worker_that_loses_the_report_of_a_leave_does_not_join_again():
+    with scripted(3) as service:
+        for site in service.sites.values():
+            site.start()
+        site = service.sites["n3"]
+        owner, attached = site.holder, site.start()
+        until_ready(service)
+        owner.may_fail = attached.may_fail = True
+        service.buffer_bytes = 1  # the owner ends before its last report has passed
+
+        owner.loop.spawn(partial(owner.process.leave, Deadline(10)))
+        service.run(5)
+
+        assert site.workers == []
+        assert service.cluster.leader().node.configuration.members == ("n1", "n2")
 
 
 @pytest.mark.contract("H10")

@@ -411,8 +411,8 @@ class SimRoster:
     def present(self) -> list[Presence]:
         return list(self._site.roster.values())
 
-    def note_owner(self, edition: Edition) -> None:
-        self._site.last_owner = Presence(self.pid, Role.WORKER, edition)
+    def note_owner(self, edition: Edition, *, has_left: bool = False) -> None:
+        self._site.last_owner = Presence(self.pid, Role.WORKER, edition, has_left)
 
     def last_owner(self) -> Presence | None:
         return self._site.last_owner

@@ -556,6 +556,11 @@ class Seeking(State):
 
     def _launch(self, *, is_takeover: bool) -> None:
         process = self.process
+        last = process.rendezvous.roster.last_owner()
+        if process.has_started and last is not None and last.has_left:  # only a new start may join again
+            process.rendezvous.unlock()
+            process.close()
+            return
         # Changes were accepted for the deploy that brought this class, not for its return.
         may_accept_changes = not process.editions.was_replaced
         process.rendezvous.roster.note_owner(process.edition)
@@ -776,6 +781,8 @@ class Owning(State):
         finally:
             if runtime.failure is not None:
                 process.fail(runtime.why_failed(), runtime.failure)
+            if self.owner.has_left:  # the last report misses a process that is not attached, or has a backlog
+                process.rendezvous.roster.note_owner(process.edition, has_left=True)
             process.state = Seeking(process)
             process.update_role()
             # The others seek as soon as they are disconnected, and should find the lock free.

@@ -51,11 +51,12 @@ class Role(Enum):
 
 
 class Presence(NamedTuple):
-    """A process in the `Roster`."""
+    """A process in the `Roster`. `has_left` is set for a last owner whose member has left its cluster."""
 
     pid: int
     role: Role
     edition: Edition
+    has_left: bool = False
 
 
 @dataclass
@@ -168,8 +169,8 @@ class Roster(Protocol):
 
     def present(self) -> list[Presence]: ...
 
-    def note_owner(self, edition: Edition) -> None:
-        """Record that this process has taken the lock."""
+    def note_owner(self, edition: Edition, *, has_left: bool = False) -> None:
+        """Record that this process has taken the lock, and later whether the member has left its cluster."""
 
     def last_owner(self) -> Presence | None:
         """Return the last process that did, even if it has ended."""
@@ -198,7 +199,7 @@ class NoRoster:
     def present(self) -> list[Presence]:
         return []
 
-    def note_owner(self, edition: Edition) -> None:
+    def note_owner(self, edition: Edition, *, has_left: bool = False) -> None:
         pass
 
     def last_owner(self) -> Presence | None:

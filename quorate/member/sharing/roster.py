@@ -21,6 +21,7 @@ from quorate.system import files, processes
 from .protocol import Edition, Presence, Role
 
 OWNER = "owner"
+LEFT = "left"
 ADDRESS = "address"  # see `private_place.py`
 OWNER_BYTES = 256  # it is overwritten in place, which needs no free space
 MAX_TRIES = 5
@@ -96,8 +97,8 @@ class FileRoster:
             return []
         return [found for path in paths if (found := decode(path.name)) and _sweep(path)]
 
-    def note_owner(self, edition: Edition) -> None:
-        text = encode(Presence(self.pid, Role.WORKER, edition))
+    def note_owner(self, edition: Edition, *, has_left: bool = False) -> None:
+        text = encode(Presence(self.pid, Role.WORKER, edition, has_left))
         with suppress(OSError):
             self._folder.mkdir(0o700, exist_ok=True)
             with open(files.open_file(self._folder / OWNER, os.O_WRONLY | os.O_CREAT | files.NO_FOLLOW), "wb") as file:
@@ -142,14 +143,16 @@ class FileRoster:
 def encode(presence: Presence) -> str:
     """Return the name of an entry."""
     since_ms, code, settings = presence.edition
-    return f"{presence.pid}.{presence.role.value}.{since_ms}.{code.hex()}.{settings.hex()}"
+    name = f"{presence.pid}.{presence.role.value}.{since_ms}.{code.hex()}.{settings.hex()}"
+    return f"{name}.{LEFT}" if presence.has_left else name
 
 
 def decode(text: str) -> Presence | None:
     """Return what `encode` has written, or None. A later release may append fields."""
     try:
-        pid, role, since_ms, code, settings, *_ = text.split(".")
-        return Presence(int(pid), Role(role), Edition(int(since_ms), bytes.fromhex(code), bytes.fromhex(settings)))
+        pid, role, since_ms, code, settings, *more = text.split(".")
+        edition = Edition(int(since_ms), bytes.fromhex(code), bytes.fromhex(settings))
+        return Presence(int(pid), Role(role), edition, has_left=LEFT in more)
     except ValueError:
         return None
 
