@@ -12,6 +12,7 @@ from quorate.raft.errors import (
     EntryTooLarge,
     InvalidChange,
     LastVoter,
+    NoSpace,
     NotCaughtUp,
     NotLeader,
     OutcomeUnknown,
@@ -209,6 +210,15 @@ def test_errors_round_trip(error):
     assert str(back) == str(error)
     assert vars(back) == {name: vars(error)[name] for name in vars(back)}
     assert {type(known) for known in ALL_ERRORS} == {kind for kind, _ in client_answers.ERRORS.values()}
+
+
+@pytest.mark.contract("D2")
+def test_full_disk_keeps_its_class_under_the_code_of_any_refusal():
+    answer = of_error(7, NoSpace(400, 30))
+    back = error_in(answer)
+
+    assert answer.code == of_error(7, ProposalRefused("no")).code
+    assert (type(back), back.size_bytes, back.room_bytes) == (NoSpace, 400, 30)
 
 
 def test_port_overload_is_decoded_as_leader_overload():

@@ -50,6 +50,24 @@ def test_worker_that_loses_the_report_of_a_leave_does_not_join_again():
         assert service.cluster.leader().node.configuration.members == ("n1", "n2")
 
 
+@pytest.mark.contract("D2")
+def test_write_of_an_attached_worker_outlasts_a_full_disk():
+    with scripted(1) as service:
+        site = service.sites["n1"]
+        site.host.disk.space.reserve_bytes = 10_000
+        site.start()
+        attached = site.start()
+        until_ready(service)
+        site.host.disk.space.fill()
+        service.scheduler.after(2_000_000, site.host.disk.make_space)
+        began_s = service.now_s()
+
+        while service.now_s() < began_s + 1:  # the reserve takes the first ones
+            result(attached, attached.calls.put("key", bytes(1000)))
+
+        assert service.now_s() >= began_s + 2
+
+
 @pytest.mark.contract("H10")
 def test_watch_that_another_member_serves_survives_a_takeover_there():
     with scripted(3) as service:

@@ -15,6 +15,7 @@ from quorate.raft.errors import (
     EntryTooLarge,
     InvalidChange,
     LastVoter,
+    NoSpace,
     NotCaughtUp,
     NotLeader,
     OutcomeUnknown,
@@ -90,6 +91,9 @@ ERRORS: dict[int, tuple[type[RaftError], tuple[str, ...]]] = {
 }
 """By code: the class of an error, and the attributes that are sent with it."""
 
+# These attributes mark a `ProposalRefused` as `NoSpace`. Older clients would not know a code of its own.
+_NO_SPACE = ("size_bytes", "room_bytes")
+
 _OUTCOME_CODES = {outcome: code for code, outcome in OUTCOMES.items()}
 _ERROR_CODES = {kind: code for code, (kind, _) in ERRORS.items()}
 MAX_CHANGES = 2 * MAX_MEMBERS  # all members may be replaced at once; each change is compared with all others
@@ -110,7 +114,8 @@ def of_error(number: int, error: Exception) -> Answer:
     for kind in type(error).__mro__:
         code = _ERROR_CODES.get(kind)
         if code is not None:
-            attributes = {name: getattr(error, name) for name in ERRORS[code][1]}
+            names = _NO_SPACE if isinstance(error, NoSpace) else ERRORS[code][1]
+            attributes = {name: getattr(error, name) for name in names}
             return Answer(number, code, result_codec.encode((_text(str(error)), attributes)))
     return of_error(number, NotAnswerable(f"{type(error).__name__}: {text_of(error)}"))
 
@@ -143,6 +148,9 @@ def error_in(answer: Answer) -> RaftError:
     kind, names = known
     try:
         text, attributes = result_codec.decode(answer.value if type(answer.value) is bytes else b"")
+        if kind is ProposalRefused and "room_bytes" in attributes:
+            kind = NoSpace
+            names = _NO_SPACE
         return kind.received(text, {name: attributes[name] for name in names})
     except (ValueError, TypeError, KeyError):
         return OutcomeUnknown("the node answered with a malformed error")
