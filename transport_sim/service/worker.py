@@ -47,8 +47,8 @@ class Site:
         holder, runtime: the worker that has the directory's lock, and the member that it runs.
         last_holder: the last worker that has had that lock.
         launches, power_losses: how often a worker has tried to launch the member, and the host has lost power.
-        clean_runs: the values of `Host.starts` with which its member has shut down to the end, unless a freeze has
-            used up the time for that.
+        clean_runs: the values of `Host.starts` with which its member has shut down to the end, unless a freeze or long
+            work on the state has used up the time for that.
         traps: by step, what happens to the next worker that reaches it.
         claims: by each `current_ms` of its nodes, how many commands the node had then.
         tenures: those of its nodes, by token.
@@ -527,13 +527,18 @@ class _WatchedLauncher:
         self._worker.reach("shut down")
         if self._worker.is_alive:
             service = self._worker.service
+            site = self._worker.site
             began_s = service.now_s()
+            rested_ms = site.host.slicer.rested_ms
             await self._launcher.shut_down(runtime, timeout_s)
             has_timed_out = 1000 * (service.now_s() - began_s) >= STOP_TIMEOUT_MS
-            if runtime.failure is None and not Exemption.FROZEN_PROCESS.covers(
-                has_timed_out and self._worker.thaws_s > began_s
-            ):
-                self._worker.site.clean_runs.add(self._worker.site.host.starts)
+            was_frozen = self._worker.thaws_s > began_s
+            was_busy = site.host.slicer.rested_ms - rested_ms > STOP_TIMEOUT_MS / 4  # most of what the snapshot gets
+            is_excused = has_timed_out and (
+                Exemption.FROZEN_PROCESS.covers(was_frozen) or Exemption.LARGE_STATE.covers(was_busy)
+            )
+            if runtime.failure is None and not is_excused:
+                site.clean_runs.add(site.host.starts)
 
     def release(self, runtime: MemberRuntime) -> None:
         worker = self._worker

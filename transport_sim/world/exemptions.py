@@ -39,6 +39,7 @@ class Exemption(Enum):
     PROVISIONAL_STATE = "the sizes of stored replies in a provisional state"
     REPLACED_HISTORY = "that a watch's response is full, if the store was restored or renumbered past its start"
     FROZEN_PROCESS = "the time limits of a process that may be frozen or not reading, and the exclusion of its jobs"
+    LARGE_STATE = "the last snapshot of a stop that times out, after long work on the state"
     CALL_IN_OUTAGE = "the success of calls and the survival of leases, under harsh faults"
     UNDECIDED_HISTORY = "linearizability of a key whose history exceeds the search budget"
 

@@ -33,6 +33,7 @@ class SimSlicer:
 
     Attributes:
         rests: how often work has been suspended between two slices.
+        rested_ms: the planned length of the rests that have ended or were abandoned.
     """
 
     def __init__(
@@ -40,6 +41,7 @@ class SimSlicer:
     ) -> None:
         self._notice = notice
         self.rests = 0
+        self.rested_ms = 0
         self._resting = 0  # work on a copy of the state may rest beside other work
         self._rng = rng
         self._setting = setting
@@ -85,6 +87,7 @@ class SimSlicer:
                 self.rests += 1
                 self._resting += 1
                 self._notice("rest")
+                rest_ms = self._rest_ms
                 try:
                     yield
                     while self._extra_ms:
@@ -94,6 +97,7 @@ class SimSlicer:
                 finally:
                     self._extra_ms = 0
                     self._resting -= 1
+                    self.rested_ms += rest_ms
 
     def _is_late(self, rests: Generator[int | None, None, None]) -> bool:
         if self._is_closed:
