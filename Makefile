@@ -3,7 +3,7 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-SOURCES := aliases raft micro actors transport_zmq transport_sim quorate bench docs examples tests
+SOURCES := raft micro actors transport_zmq transport_sim quorate bench docs examples tests
 
 .DEFAULT_GOAL := help
 .PHONY: help demo boards test test-affected test-system test-wine test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
@@ -67,7 +67,7 @@ lint: $(VENV)/.dev ## Check style
 build/installed: $(VENV)/.docs
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python setup.py --quiet build_py --build-lib $@
 	@rm -rf $@/bench && cp -Rp bench $@
-	@cp -R $@/raft-stubs $@/raft # for the imports of micro/: mypy reads stub-only packages only from site-packages
+	@sed -i.orig 's/^\( *from \)raft/\1quorate.raft/' $@/quorate/micro/*.py # as quorate/layout.py does on import
 
 MYPY := cd build/installed && ../../$(BIN)/mypy --config-file ../../pyproject.toml
 

@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import Any, NoReturn, TypeGuard
 
 from quorate.actors.errors import NotReadable
-from quorate.layout import SHORT_NAMES
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.kv import KeyValue
@@ -55,9 +54,6 @@ def import_machine(name: str) -> Callable[[], Any]:
     except Exception as error:
         problem = f"{module_name} cannot be imported ({type(error).__name__}: {error})"
         raise InvalidConfig("machine", name, f"an importable class, but {problem}") from error
-    if found is None and module_name in SHORT_NAMES and hasattr(module, "DISTRIBUTION"):
-        problem = f"{module_name} has no {class_name}; that is Quorate's alias, since {folder} has no such module"
-        raise InvalidConfig("machine", name, f"a class or function, but {problem}")
     if not callable(found):
         problem = f"{module_name} has no {class_name}" if found is None else f"{class_name} is not callable"
         raise InvalidConfig("machine", name, f"a class or function, but {problem}")

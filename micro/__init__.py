@@ -4,5 +4,3 @@ Start reading at `board.py`, which assembles a member from an unmodified `raft.d
 (`actor.py`), a ring buffer of entries (`ring.py`), a write-ahead log in flash (`flash.py`) and authenticated datagrams
 (`link.py`). The board code imports only `raft` and modules that MicroPython has, so it also runs on CPython.
 """
-
-DISTRIBUTION = "quorate-raft"  # distinguishes this package from others named `micro`

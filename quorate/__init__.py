@@ -16,13 +16,9 @@ Where to start:
 Names are imported on first use, so `import quorate` is fast.
 """
 
-from importlib.machinery import ModuleSpec as _ModuleSpec
-
 from . import errors
 from . import layout as _layout
 from .lazy import load as _load
-
-DISTRIBUTION = "quorate-raft"  # distinguishes this package from others with the same name
 
 # Type checkers read __init__.pyi, which `python -m tests.api.stub` generates from this table.
 _EXPORTS = {
@@ -89,8 +85,6 @@ __all__ = sorted(_MODULE_OF)
 
 
 def __getattr__(name: str) -> object:
-    if name == "main":  # the entry point of 0.1 installations
-        return _load("quorate.__main__", name)
     if name in _SUBMODULES:
         return _load(f"quorate.{name}")
     if name not in _MODULE_OF:
@@ -103,10 +97,4 @@ def __dir__() -> list[str]:
     return sorted({*globals(), *__all__, *_SUBMODULES})
 
 
-def _find_old_name(name: str) -> _ModuleSpec | None:
-    from .compat import find_spec  # a program that uses no old name never loads it
-
-    return find_spec(name)
-
-
-_layout.install(_find_old_name)
+_layout.install()

@@ -224,5 +224,3 @@ from . import events as events
 from . import recipes as recipes
 from . import testing as testing
 from . import typed as typed
-
-DISTRIBUTION: str

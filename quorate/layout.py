@@ -11,12 +11,11 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
     from types import ModuleType
 
 ON_BOARDS = ("raft", "micro")
 PACKAGES = (*ON_BOARDS, "actors", "transport_sim", "transport_zmq")
-SHORT_NAMES = (*PACKAGES, "storage")  # which releases up to 0.3.0 installed
 
 _HERE = os.path.dirname(os.path.abspath(__file__))
 _IS_CHECKOUT = not os.path.isdir(os.path.join(_HERE, "raft"))
@@ -25,42 +24,10 @@ HOME = os.path.dirname(_HERE) if _IS_CHECKOUT else _HERE
 """The directory that contains `PACKAGES`."""
 
 
-def install(find_old_name: "Callable[[str], ModuleSpec | None]") -> None:
-    """Let `import` find `PACKAGES` under `quorate`, and the paths of earlier releases."""
-    if any(isinstance(finder, _Finder) for finder in sys.meta_path):
-        return  # `quorate` is being reloaded
-    sys.meta_path.insert(0, _Finder())
-    sys.meta_path.insert(0, OldNames(SHORT_NAMES, find_old_name))  # first: in a checkout these are real folders too
-    sys.meta_path.append(OldNames(["quorate"], find_old_name))
-    for package in ON_BOARDS:
-        _adopt(package)
-
-
-def _adopt(package: str) -> None:
-    """Reuse what was imported from a checkout by its short name, before `quorate`, so that no class exists twice.
-
-    The other packages prevent that in their `__init__.py`. These cannot, because boards have no `quorate`.
-    """
-    folders = getattr(sys.modules.get(package), "__path__", ())
-    if os.path.join(HOME, package) not in map(os.path.abspath, folders):
-        return
-    for name, module in list(sys.modules.items()):
-        if name.partition(".")[0] == package:
-            sys.modules[f"quorate.{name}"] = module
-    setattr(sys.modules["quorate"], package, sys.modules[package])
-
-
-class OldNames:
-    """A finder that passes on the names of the modules in some packages."""
-
-    def __init__(self, packages: "Sequence[str]", find: "Callable[[str], ModuleSpec | None]") -> None:
-        self._packages = packages
-        self._find = find
-
-    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        if name.partition(".")[0] not in self._packages:
-            return None
-        return self._find(name)
+def install() -> None:
+    """Let `import` find `PACKAGES` under `quorate`."""
+    if not any(isinstance(finder, _Finder) for finder in sys.meta_path):  # `quorate` may be reloaded
+        sys.meta_path.insert(0, _Finder())
 
 
 class _Finder:
@@ -71,13 +38,13 @@ class _Finder:
         if parent == "quorate.micro":
             spec = PathFinder.find_spec(name, path)
             if spec is not None and isinstance(spec.loader, SourceFileLoader):
-                spec.loader = _BoardModuleLoader(name, spec.loader.path)
+                spec.loader = BoardModuleLoader(name, spec.loader.path)
             return spec
         return None
 
 
-class _BoardModuleLoader(SourceFileLoader):
-    """Loads a module of `micro`, in which `from raft import ...` means `quorate.raft`, and never a user's `raft`.
+class BoardModuleLoader(SourceFileLoader):
+    """Loads a module for boards, in which `from raft import ...` means `quorate.raft`, and never a user's `raft`.
 
     The source cannot say so itself: on a board, `micro` and `raft` have no common parent for a relative import.
     """
@@ -94,6 +61,6 @@ def _import_as_on_a_board(
     fromlist: "Sequence[str] | None" = (),
     level: int = 0,
 ) -> "ModuleType":
-    if level == 0 and name.partition(".")[0] == "raft":
+    if level == 0 and name.partition(".")[0] in ON_BOARDS:
         name = f"quorate.{name}"
     return __import__(name, globals, locals, fromlist, level)

@@ -45,8 +45,6 @@ Invariants, which the simulator checks after every event:
 - The log's indexes satisfy the inequalities given in `log.py`.
 """
 
-DISTRIBUTION = "quorate-raft"  # distinguishes this package from others named `raft`
-
 
 def const(value):
     """Return the value. MicroPython inlines such constants, and stores no global if the name starts with `_`."""

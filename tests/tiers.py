@@ -147,7 +147,7 @@ FURTHER_VARIANTS = {
 
 # By the beginning of a test's id. The test's own folder is an input too.
 BOARDS = ("raft/", "micro/", "examples/boards/", "tests/micro/", "tests/micropython/")
-PRODUCT = ("raft/", "actors/", "transport_zmq/", "micro/", "quorate/", "aliases/", "setup.cfg", "setup.py")
+PRODUCT = ("raft/", "actors/", "transport_zmq/", "micro/", "quorate/", "setup.cfg", "setup.py")
 INPUTS = {
     "django_app/test_servers.py": (
         "quorate/django/",

@@ -6,12 +6,10 @@ import importlib
 import io
 import keyword
 import sys
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from quorate import layout
 from quorate.cli import output
 from quorate.cli.standard_error import hide_secrets
 from quorate.system.support import UnsupportedSystem, require_unix
@@ -20,8 +18,6 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 DISTRIBUTION = "quorate-raft"
-PACKAGES = ("quorate", *layout.PACKAGES)  # released programs may import this name
-OURS = f'DISTRIBUTION = "{DISTRIBUTION}"'
 COMMANDS = {
     "backup": "Back up a cluster, or one member, to a file.",
     "bench": "Measure the speed of a cluster.",
@@ -76,10 +72,6 @@ INTERRUPTED = 130  # the shell's exit code for Ctrl-C
 
 def main() -> None:
     """Run the command line; the entry point of the installed command."""
-    problem = _why_overwritten()
-    if problem is not None:
-        sys.stderr.write(f"quorate: {problem}\n")
-        sys.exit(2)
     hide_secrets()
     try:
         # click would expand *, ~ and variables in keys and values, even in quoted ones.
@@ -116,14 +108,6 @@ def _advice(error: click.ClickException) -> str:
         return ""
     values = " ".join(command.collect_usage_pieces(error.ctx)[1:])
     return f"To pass it as a value, put -- before the arguments: {error.ctx.command_path} -- {values}\n"
-
-
-def _why_overwritten() -> str | None:
-    """Return an error if another distribution has installed its own `quorate` package over ours."""
-    file = Path(__file__).resolve().parents[1] / "__init__.py"
-    if OURS in file.read_text(encoding="utf-8"):
-        return None
-    return f"another distribution named quorate has overwritten {file}; uninstall both, then install this one"
 
 
 class _Subcommands(click.Group):

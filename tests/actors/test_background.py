@@ -24,7 +24,7 @@ from gevent import monkey
 monkey.patch_all()
 import threading
 import gevent
-from actors.runtime import background
+from quorate.actors.runtime import background
 
 thread = monkey.get_original("_thread", "get_ident")
 go = background.call(gevent.event.Event)
@@ -184,9 +184,9 @@ def test_background_thread_is_native_under_monkey_patching():
 def test_background_call_works_from_an_atexit_handler():
     program = """
 import atexit
-from actors.runtime import loop
+from quorate.actors.runtime import loop
 atexit.register(lambda: print(background.call(lambda: "done")))
-from actors.runtime import background
+from quorate.actors.runtime import background
 background.call(int)
 """
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)

@@ -159,7 +159,7 @@ def test_repeated_loop_blocking_does_not_flood_the_log(logged):
 
 WATCHED = """
 import gevent, sys
-from actors.debugging import loop_watch
+from quorate.actors.debugging import loop_watch
 
 loop_watch.HANGS_S = 0.2
 loop_watch.LoopWatch()

@@ -9,8 +9,7 @@ import gevent
 import pytest
 from gevent import socket
 
-import raft
-from quorate import InvalidConfig, LocalCluster, Metrics
+from quorate import InvalidConfig, LocalCluster, Metrics, raft
 from quorate.actors.metrics.catalogue import COUNTER, GAUGE, HISTOGRAM, METRICS
 from quorate.actors.metrics.metrics import DiskMetrics
 from quorate.actors.metrics.node import CAMPAIGN_LOST, LEADERSHIP_LOST, MAX_BATCHES, MESSAGE_REFUSED, NodeMetrics

@@ -157,8 +157,8 @@ def test_closed_reader_is_not_an_error():
 FULL_DISK = """
 import os, resource, sys, time
 from datetime import datetime
-from actors.logging.line import Line, as_human
-from actors.logging.writer import Writer
+from quorate.actors.logging.line import Line, as_human
+from quorate.actors.logging.writer import Writer
 
 log = Writer(1, as_human, "n1")
 def tell(*messages):
@@ -191,9 +191,9 @@ def test_lines_lost_to_a_full_disk_are_counted_after_recovery(tmp_path):
 PROGRAM = """
 import logging, threading, warnings
 import gevent
-from actors.log import logger
-from actors.logging.line import as_json
-from actors.logging.process_log import ProcessLog
+from quorate.actors.log import logger
+from quorate.actors.logging.line import as_json
+from quorate.actors.logging.process_log import ProcessLog
 
 def fail():
     raise ValueError("two\\nlines")

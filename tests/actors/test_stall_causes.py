@@ -15,13 +15,13 @@ from quorate.system import usage
 
 # Runs a statement as a state machine's command, in a watched loop. Prints the stall; the log goes to stderr.
 WATCHED = """
-import actors.log, ctypes, gevent, json, os, signal, sys, time
-from actors.debugging.loop_watch import LoopWatch
-from actors.machine import with_sessions
-from actors.machine_guard import MachineGuard
-from raft.entries import COMMAND, Entry
-from raft.machines.session_commands import plain
-from raft.machines.session_table import SessionLimits
+import quorate.actors.log, ctypes, gevent, json, os, signal, sys, time
+from quorate.actors.debugging.loop_watch import LoopWatch
+from quorate.actors.machine import with_sessions
+from quorate.actors.machine_guard import MachineGuard
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines.session_commands import plain
+from quorate.raft.machines.session_table import SessionLimits
 
 def compute(cpu_s):
     until_s = time.thread_time() + cpu_s
@@ -37,7 +37,7 @@ class Machine:
     def apply(self, command):
         exec(command)
 
-actors.log.is_direct = True  # `os._exit` flushes nothing
+quorate.actors.log.is_direct = True  # `os._exit` flushes nothing
 machine = Machine()
 guard = MachineGuard("n1", machine, with_sessions(machine, SessionLimits()))
 watch = LoopWatch()

@@ -6,10 +6,8 @@ import sys
 
 import pytest
 
-import actors
 import quorate
-import transport_zmq
-from quorate import recipes, typed
+from quorate import client, cluster, recipes, typed
 from tests.api import stub
 from tests.support import installed
 
@@ -22,8 +20,8 @@ def python(program, folder):
 
 
 def test_names_of_every_package_are_exported():
-    assert quorate.LocalCluster is actors.LocalCluster
-    assert quorate.Client is transport_zmq.Client
+    assert quorate.LocalCluster is cluster.LocalCluster
+    assert quorate.Client is client.Client
     assert quorate.Lock is recipes.Lock
     assert quorate.Machine is typed.Machine
     assert {"LocalCluster", "Client", "AsyncClient", "KeyValue", "Lock", "Simulation", "Machine", "command"} <= set(
@@ -41,7 +39,6 @@ def test_names_of_every_package_are_exported():
         ("import quorate; hasattr(quorate, 'typed')", "quorate.typed"),
         ("from quorate.errors import Refusal", "quorate.transport_zmq.refusal"),
         ("from quorate.django import Cache", "quorate.django.cache"),
-        ("from actors import LocalCluster", "quorate.cluster"),
     ],
 )
 def test_error_in_a_lazy_import_is_not_reported_as_a_missing_name(line, broken, tmp_path):

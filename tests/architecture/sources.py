@@ -33,7 +33,7 @@ def _python(folder):
 
 def shipped():
     """Every Python file that a user installs."""
-    return sorted(file for folder in ("aliases", "quorate", *PACKAGES) for file in (CHECKOUT / folder).rglob("*.py"))
+    return sorted(file for folder in ("quorate", *PACKAGES) for file in (CHECKOUT / folder).rglob("*.py"))
 
 
 def offenders(files, check):

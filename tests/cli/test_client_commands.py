@@ -186,7 +186,7 @@ def test_backup_command_saves_a_restorable_file(shell, tmp_path):
     assert f"{tmp_path / 'no'}: No such file or directory" in shell("backup", str(tmp_path / "no" / "folder"), code=2)
     assert "also give the FILE to write the backup to" in shell("backup", str(tmp_path), code=2)
     assert "cannot be used with DIRECTORY" in shell("backup", "data/n1", str(file), code=2)
-    assert "give DIRECTORY before FILE" in shell("backup", str(file), "--machine", "actors:KeyValue", code=2)
+    assert "give DIRECTORY before FILE" in shell("backup", str(file), "--machine", "quorate:KeyValue", code=2)
 
     made = CliRunner().invoke(cli, ["restore", str(file), str(tmp_path / "new"), "--members", "n1"])
     assert made.exit_code == 0, made.output

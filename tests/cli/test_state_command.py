@@ -53,7 +53,7 @@ def test_store_is_the_same_in_a_member_a_backup_and_a_directory(serve, tmp_path)
     assert (state["members"], state["machine"]) == (["n1"], None)
     assert offline.json("state", str(backup))["store"] == store
     assert json.loads(offline("state", "-", input=backup.read_bytes()))["store"] == store
-    assert offline.json("state", str(tmp_path / "n1"), "--machine", "actors:KeyValue")["store"] == store
+    assert offline.json("state", str(tmp_path / "n1"), "--machine", "quorate:KeyValue")["store"] == store
 
 
 def test_member_describes_the_fields_of_its_typed_machine(stock):
@@ -80,7 +80,7 @@ def test_typed_machine_in_a_file_needs_its_class(stock, tmp_path):
     assert offline.json("state", str(tmp_path / "n1"), *STOCK)["machine"]["fields"] == FIELDS
     assert "--machine MODULE:NAME" in offline("state", backup, code=2)
     assert "machine" not in offline.json("state", backup, "--only", "store")
-    assert "the state machine has failed" in offline("state", backup, "--machine", "actors:KeyValue", code=2)
+    assert "the state machine has failed" in offline("state", backup, "--machine", "quorate:KeyValue", code=2)
 
 
 def test_untyped_machine_is_printed_as_the_bytes_of_its_snapshot(serve):

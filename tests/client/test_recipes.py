@@ -18,7 +18,7 @@ HOLDER = """
 import sys
 import time
 from quorate.recipes import Lock
-from transport_zmq import Client
+from quorate import Client
 
 with Client(sys.argv[1]) as client, Lock(client, "l", ttl=float(sys.argv[2])) as lock:
     print(lock.token, flush=True)

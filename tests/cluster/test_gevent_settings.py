@@ -40,7 +40,7 @@ print(len(threads), loop in threads)
 
 
 @pytest.mark.parametrize(
-    "lines", [(PATCH, "from actors import LocalCluster"), ("from actors import LocalCluster", PATCH)]
+    "lines", [(PATCH, "from quorate import LocalCluster"), ("from quorate import LocalCluster", PATCH)]
 )
 @pytest.mark.posix
 def test_disk_io_runs_on_a_dedicated_thread(lines, tmp_path):
@@ -50,7 +50,7 @@ def test_disk_io_runs_on_a_dedicated_thread(lines, tmp_path):
 
 
 def test_cluster_rejects_an_unsupported_event_loop_and_names_one_that_works():
-    program = "from actors import LocalCluster; LocalCluster()"
+    program = "from quorate import LocalCluster; LocalCluster()"
     ended = run([sys.executable, "-c", program], 20, {**os.environ, "GEVENT_LOOP": "libuv"})
     told = "GEVENT_LOOP is 'libuv'; it must be libev-cext, unless the cluster has background=True"
     assert ended.stderr.splitlines()[-1] == f"quorate.InvalidConfig: {told}"
@@ -113,7 +113,7 @@ with LocalCluster(1) as cluster:
 
 @pytest.mark.posix
 def test_forked_child_of_a_monkey_patched_program_can_start_processes():
-    ended = run([sys.executable, "-c", "\n".join([PATCH, "from actors import LocalCluster", FORKED])], 20, None)
+    ended = run([sys.executable, "-c", "\n".join([PATCH, "from quorate import LocalCluster", FORKED])], 20, None)
     assert (ended.stdout, ended.stderr, ended.returncode) == ("0 b'parent'\n", "", 0)
 
 
@@ -121,7 +121,7 @@ IMPORTED_IN_A_THREAD = """
 import threading
 
 def begin():
-    from actors import LocalCluster
+    from quorate import LocalCluster
     LocalCluster(1).close()
 
 thread = threading.Thread(target=begin)

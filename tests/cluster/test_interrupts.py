@@ -23,7 +23,7 @@ pytestmark = pytest.mark.system
 CHECKOUT = Path(__file__).resolve().parents[2]
 
 WRITE = """
-from actors import LocalCluster
+from quorate import LocalCluster
 
 def write(cluster):
     cluster.put("key", "value", timeout=60)
@@ -89,7 +89,7 @@ with LocalCluster(1, limits=SessionLimits(window=1)) as cluster:
 
 DO_NOT_CATCH = """
 import signal
-from actors import LocalCluster
+from quorate import LocalCluster
 
 class Machine:
     def apply(self, command):
@@ -100,7 +100,7 @@ with LocalCluster(1, machine=Machine) as cluster:
 """
 
 LOOP_IN_A_NODE = """
-from actors import LocalCluster
+from quorate import LocalCluster
 
 class Endless:
     def apply(self, command):
@@ -173,7 +173,7 @@ def test_interrupt_at_any_point_of_a_call_is_raised_and_leaves_the_cluster_usabl
 
 
 def test_never_awaited_warning_is_suppressed_only_for_library_coroutines():
-    begun = "import actors.client.session_client\nexec('async def f(): pass\\nf()', {'__name__': %r})"
+    begun = "import quorate.actors.client.session_client\nexec('async def f(): pass\\nf()', {'__name__': %r})"
 
     def told(module):
         return subprocess.run([sys.executable, "-c", begun % module], capture_output=True, text=True).stderr

@@ -23,7 +23,7 @@ def test_image_is_small():
 def test_image_has_the_package_version_and_supports_tracing():
     labels = json.loads(podman("image", "inspect", "--format", "{{json .Labels}}", image()))
     assert podman("run", "--rm", image(), "--version").endswith(f" {labels['org.opencontainers.image.version']}")
-    podman("run", "--rm", "--entrypoint", "python3", image(), "-c", "import actors.tracing.spans")
+    podman("run", "--rm", "--entrypoint", "python3", image(), "-c", "import quorate.actors.tracing.spans")
 
 
 @pytest.mark.parametrize(

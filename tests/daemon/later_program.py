@@ -4,14 +4,14 @@ a newer peer frame version, and sends such frames once that level is active.
 python -m tests.daemon.later_program serve …
 """
 
-import raft.features
+from quorate.raft import features
 
-raft.features.FEATURE_LEVEL += 1  # before anybody reads it
+features.FEATURE_LEVEL += 1  # before anybody reads it
 
 import quorate.cli.main  # noqa: E402
 from quorate.transport_zmq.wire.versions import SENT_FROM  # noqa: E402
 
-SENT_FROM[max(SENT_FROM) + 1] = raft.features.FEATURE_LEVEL
+SENT_FROM[max(SENT_FROM) + 1] = features.FEATURE_LEVEL
 
 if __name__ == "__main__":
     quorate.cli.main.main()

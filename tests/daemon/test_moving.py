@@ -176,7 +176,7 @@ def test_restored_cluster_uses_the_addresses_in_peers(tmp_path, closing, given):
         client.put("kept", "1", timeout=T)
     assert daemon.stop() == 0
     for words in (
-        ("backup", daemon.data, tmp_path / "backup", "--machine", "actors:KeyValue"),
+        ("backup", daemon.data, tmp_path / "backup", "--machine", "quorate:KeyValue"),
         ("restore", tmp_path / "backup", tmp_path / "new", "--members", given),
     ):
         process = quorate(*words, stderr=-1)

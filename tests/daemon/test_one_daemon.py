@@ -151,7 +151,7 @@ def test_snapshot_error_message_is_in_the_log_but_not_in_status_or_dump(tmp_path
 
 
 MISTAKE = """
-from actors import KeyValue
+from quorate import KeyValue
 from quorate.runtime.member import MemberRuntime
 
 

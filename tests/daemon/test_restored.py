@@ -142,7 +142,7 @@ def test_member_with_a_pre_restore_disk_reports_cause_and_remedy(tmp_path, closi
         client.put("key", "value", timeout=T)
     for daemon in daemons:
         daemon.kill()
-    run("backup", daemons[0].data, tmp_path / "backup", "--machine", "actors:KeyValue")
+    run("backup", daemons[0].data, tmp_path / "backup", "--machine", "quorate:KeyValue")
     members = ",".join(f"{daemon.id}={daemon.address}" for daemon in daemons)
     run("restore", tmp_path / "backup", tmp_path / "new", "--members", members)
     for daemon in restored:

@@ -143,10 +143,10 @@ def test_path_that_resembles_a_key_is_shown_if_the_file_exists(tmp_path, monkeyp
 
 def test_working_directory_is_searched_last_for_the_machine(tmp_path):
     (tmp_path / "json.py").write_text("raise SystemExit('the wrong module')", encoding="utf-8")
-    (tmp_path / "own_machine.py").write_text("import json\nfrom actors import KeyValue as Own\n", encoding="utf-8")
+    (tmp_path / "own_machine.py").write_text("import json\nfrom quorate import KeyValue as Own\n", encoding="utf-8")
     script = (
         "import sys; sys.path = [each for each in sys.path if each]; sys.modules.pop('json', None)\n"
-        "from actors.machine import import_machine\n"
+        "from quorate.actors.machine import import_machine\n"
         "sys.modules.pop('json', None)\n"
         "print(import_machine('own_machine:Own').__name__, sys.modules['json'].__file__)"
     )

@@ -121,7 +121,7 @@ def test_two_members_that_lost_their_disks_do_not_bootstrap_an_empty_cluster(ser
 @pytest.mark.contract("M9", "M14")
 def test_restored_cluster_starts_with_the_same_command_lines(serving, tmp_path):
     backup, new = tmp_path / "monday.backup", tmp_path / "new"
-    quorate("backup", serving.members["n1"].data, backup, "--machine", "actors:KeyValue")
+    quorate("backup", serving.members["n1"].data, backup, "--machine", "quorate:KeyValue")
     with Client(serving.endpoints) as client:
         last = client.txn().put("tuesday", "is lost").commit(T).revision
     serving.stop()

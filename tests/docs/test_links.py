@@ -65,12 +65,6 @@ def test_index_lists_every_page_of_the_manual():
     assert set(index.parent.glob("*.md")) - {target for _, target, _ in links(index)} == {index}
 
 
-def test_install_page_lists_every_top_level_import_name():
-    section = text_of(CHECKOUT / "docs" / "get-started.md").split("### Import names")[1].split("\n## ")[0]
-    installed = {file.stem for file in (CHECKOUT / "aliases").glob("*.py")}
-    assert set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)) == installed
-
-
 def test_aws_page_sets_only_variables_that_exist():
     """Its commands need an account, so no test can type them."""
     page = blocks((CHECKOUT / "docs" / "aws.md").read_text(encoding="utf-8"))

@@ -1,16 +1,16 @@
 """Describes what the current version reads from a data directory or a backup, as a human-readable object."""
 
-from actors.machine import with_sessions
-from actors.storage.backup_file import opened_backup
-from actors.storage.real_disk import ReadableDirectory
-from raft.entries import COMMAND
-from raft.machines.kv import KeyValue
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.storage.recovery import recover
-from raft.storage.segment import BASE, RESET
-from raft.storage.snapshots import SnapshotFile
-from raft.storage.walk import walk
+from quorate.actors.machine import with_sessions
+from quorate.actors.storage.backup_file import opened_backup
+from quorate.actors.storage.real_disk import ReadableDirectory
+from quorate.raft.entries import COMMAND
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.storage.recovery import recover
+from quorate.raft.storage.segment import BASE, RESET
+from quorate.raft.storage.snapshots import SnapshotFile
+from quorate.raft.storage.walk import walk
 
 KINDS = {0: "noop", 1: "command", 2: "configuration", BASE: "base", RESET: "reset"}
 PARTS = ("voters", "outgoing", "learners", "witnesses", "addresses", "incarnations", "priorities", "cluster")

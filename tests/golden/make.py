@@ -12,22 +12,22 @@ import sys
 from binascii import crc32
 from pathlib import Path
 
-from actors.machine import with_sessions
-from actors.storage.backup_file import write_backup
-from actors.storage.real_disk import WritableDirectory
-from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import cas, delete, put
-from raft.machines.session_commands import in_session, plain, register
-from raft.machines.session_table import SessionLimits
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.disk import perform
-from raft.storage.fingerprint import EMPTY, extended
-from raft.storage.identity import Identity
-from raft.storage.store import Store, create
+from quorate.actors.machine import with_sessions
+from quorate.actors.storage.backup_file import write_backup
+from quorate.actors.storage.real_disk import WritableDirectory
+from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import cas, delete, put
+from quorate.raft.machines.session_commands import in_session, plain, register
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.disk import perform
+from quorate.raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.storage.identity import Identity
+from quorate.raft.storage.store import Store, create
 from tests.golden.description import of_backup, of_directory
 
 SEGMENT_BYTES = 1500

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from micro.map import Map, delete, limit, put
-from raft.entries import COMMAND, Entry
+from quorate.micro.map import Map, delete, limit, put
+from quorate.raft.entries import COMMAND, Entry
 
 FOLDER = Path(__file__).parent / "board_map_5"
 VALUES = {

@@ -13,14 +13,14 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from actors import DamagedBackup, LocalCluster, backup_directory, import_snapshot, restore
-from actors.storage.backup_file import opened_backup
-from actors.storage.directory import DirectoryStorage
-from actors.storage.real_disk import RealDisk
+from quorate import DamagedBackup, LocalCluster, backup_directory, import_snapshot, restore
+from quorate.actors.storage.backup_file import opened_backup
+from quorate.actors.storage.directory import DirectoryStorage
+from quorate.actors.storage.real_disk import RealDisk
 from quorate.cli.main import cli
-from raft.storage import ballot, identity, segment, snapshots
-from raft.storage.errors import NewerFormat
-from raft.storage.store import Store
+from quorate.raft.storage import ballot, identity, segment, snapshots
+from quorate.raft.storage.errors import NewerFormat
+from quorate.raft.storage.store import Store
 from tests.golden.description import of_backup, of_directory
 from tests.golden.make import SEGMENT_BYTES, checksum_of_a_large_one, history, make
 
@@ -181,7 +181,7 @@ OPTIONS = {
     "snapshot ls": ("{directory}",),
     "snapshot verify": ("{directory}",),
     "snapshot export": ("{directory}", "{new}"),
-    "backup": ("{directory}", "{new}", "--machine", "actors:KeyValue"),
+    "backup": ("{directory}", "{new}", "--machine", "quorate:KeyValue"),
     "snapshot import": ("{file}", "{new}"),
     "restore": ("{file}", "{new}", "--members", "n1"),
 }

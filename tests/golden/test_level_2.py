@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from actors.machine import with_sessions
-from raft.entries import COMMAND, Entry
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import put
-from raft.machines.session_commands import FIRST_CHOSEN, close, in_session, open_as, register, set_limits
-from raft.machines.session_table import SessionLimits
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import put
+from quorate.raft.machines.session_commands import FIRST_CHOSEN, close, in_session, open_as, register, set_limits
+from quorate.raft.machines.session_table import SessionLimits
 
 FOLDER = Path(__file__).parent / "level_2"
 LIMITS = SessionLimits(timeout_ms=9_000, sessions=2, window=3, session_reply_bytes=500, reply_bytes=190, idle_ms=5)

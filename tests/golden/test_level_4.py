@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from actors.machine import with_sessions
-from raft.entries import COMMAND, Entry
-from raft.machines.session_commands import compare, expect_state
-from raft.machines.session_table import SessionLimits
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines.session_commands import compare, expect_state
+from quorate.raft.machines.session_table import SessionLimits
 from tests.golden.jobs import Jobs
 
 FOLDER = Path(__file__).parent / "level_4"

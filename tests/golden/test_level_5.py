@@ -5,9 +5,9 @@
 
 import pytest
 
-from raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
-from raft.machines.kv import KeyValue
-from raft.machines.kv_commands import PUT, PUT_WITH_TTL
+from quorate.raft.machines import kv_commands, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines.kv import KeyValue
+from quorate.raft.machines.kv_commands import PUT, PUT_WITH_TTL
 from tests.golden.level_5_files import FOLDER, golden
 
 COMMANDS = (

@@ -12,11 +12,11 @@ from uuid import UUID
 
 import pytest
 
-from actors.machine import with_sessions
 from quorate import Machine, Member, QuorateError, command
-from raft.entries import COMMAND, Entry
-from raft.machines.session_commands import check, plain, set_clock, set_schema, verdict
-from raft.machines.session_table import SessionLimits
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines.session_commands import check, plain, set_clock, set_schema, verdict
+from quorate.raft.machines.session_table import SessionLimits
 
 FOLDER = Path(__file__).parent / "level_6"
 

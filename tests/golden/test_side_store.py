@@ -5,12 +5,12 @@
 
 import pytest
 
-from actors.machine import with_sessions
-from raft.entries import COMMAND, Entry
-from raft.machines import kv_commands, kv_leases
-from raft.machines.session_commands import StoreBytes, in_session, plain, register
-from raft.machines.session_table import SessionLimits
-from raft.machines.side_store import encode_query
+from quorate.actors.machine import with_sessions
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.machines import kv_commands, kv_leases
+from quorate.raft.machines.session_commands import StoreBytes, in_session, plain, register
+from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.side_store import encode_query
 from tests.golden.jobs import Jobs
 from tests.golden.level_5_files import FOLDER, golden
 

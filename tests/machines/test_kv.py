@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import raft
+from quorate import raft
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import CONFLICT, DONE, INVALID, KeyValue, Result
 from quorate.raft.machines.kv_commands import (

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-import raft
+from quorate import raft
 from quorate.raft.machines.session_commands import (
     CLOSE,
     COMPARE,

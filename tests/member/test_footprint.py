@@ -14,9 +14,9 @@ WAITERS = 500
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
 HANDLER = """
 import logging, os, sys, time
-from actors import log_queue
-from actors.log import logger
-from actors.runtime import background
+from quorate.actors import log_queue
+from quorate.actors.log import logger
+from quorate.actors.runtime import background
 
 class Stuck(logging.Handler):
     def emit(self, record):

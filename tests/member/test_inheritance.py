@@ -13,12 +13,12 @@ pytestmark = [pytest.mark.system, pytest.mark.skipif(sys.platform != "linux", re
 WITHOUT_HOOKS = """
 from unittest import mock
 with mock.patch("os.register_at_fork"):
-    import actors.runtime.forks
+    import quorate.actors.runtime.forks
 """
 COMMON = """
 import gc, os, socket, sys, threading, warnings
 from concurrent.futures import ThreadPoolExecutor
-from actors.runtime import background, forks
+from quorate.actors.runtime import background, forks
 from quorate import Client
 
 warnings.filterwarnings("ignore", ".*fork")
@@ -46,8 +46,8 @@ def run(folder, program, before=""):
 @both_kinds
 def test_child_keeps_only_the_hosts_sockets_and_files(tmp_path, before):
     program = """
-from transport_zmq.sockets.address import Address, resolve
-from transport_zmq.sockets.datagrams import DatagramPort
+from quorate.transport_zmq.sockets.address import Address, resolve
+from quorate.transport_zmq.sockets.datagrams import DatagramPort
 
 def kept():
     forks.this_process()
@@ -124,7 +124,7 @@ with Member(**SETTINGS), Client(ENDPOINT) as client:
 def test_normal_exit_of_a_child_leaves_the_parent_alone(tmp_path, before):
     program = """
 from pathlib import Path
-from actors.storage.real_disk import DirectoryInUse, RealDisk
+from quorate.actors.storage.real_disk import DirectoryInUse, RealDisk
 
 with Member(**SETTINGS) as member, Client(ENDPOINT) as client:
     client.put("key", "value", timeout=30)

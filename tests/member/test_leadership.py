@@ -331,7 +331,7 @@ def test_tokens_grow_across_restores_and_recovery(tmp_path):
 GEVENT_HOST = """
 import gevent, time
 from quorate import Member
-from raft.leader import Leader
+from quorate.raft.leader import Leader
 
 Leader.grace_ms = 600_000  # see `steady`
 member = Member(name="n1", peers="n1=127.0.0.1:{port}", data_dir="data", election_timeout_ms=400)

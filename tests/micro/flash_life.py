@@ -7,7 +7,7 @@ import json
 import sys
 from binascii import crc32, unhexlify
 
-import micro.recovery as recovery
+from micro import recovery
 from micro.flash import Flash
 from raft.entries import NOOP, Entry
 from raft.membership import Configuration

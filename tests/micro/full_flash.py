@@ -13,7 +13,7 @@ from tests.micro.virtual_time import Clock
 
 CLOCK = Clock()
 
-import micro.recovery as recovery  # noqa: E402
+from micro import recovery  # noqa: E402
 from micro.board import Refused  # noqa: E402
 from micro.flash import Flash  # noqa: E402
 from raft.entries import COMMAND, Entry  # noqa: E402

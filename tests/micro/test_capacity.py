@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-import micro.files
+from quorate.micro import files
 from quorate.micro.flash import fitting
 from quorate.micro.ring import RingIsFull
 from quorate.raft.config import Config
@@ -18,7 +18,7 @@ CAPACITY_BYTES = 4096
 
 @pytest.fixture
 def boards(tmp_path, monkeypatch):
-    monkeypatch.setattr(micro.files, "_fsync", None)  # no power fails here
+    monkeypatch.setattr(files, "_fsync", None)  # no power fails here
     cluster = Boards(str(tmp_path), capacity_bytes=CAPACITY_BYTES)
     cluster.run(4000)
     return cluster
@@ -80,7 +80,7 @@ def test_follower_with_a_log_full_of_stale_entries_accepts_new_entries(boards):
 
 def test_board_without_snapshot_space_rejects_commands_until_space_is_freed(boards, monkeypatch):
     with monkeypatch.context() as full:
-        full.setattr(micro.files.Files, "open", open_only_the_log)
+        full.setattr(files.Files, "open", open_only_the_log)
         boards.run(10_000, largest(boards))
         boards.outcomes = {}
         boards.run(2000, largest(boards))
@@ -120,7 +120,7 @@ def test_log_filled_by_repeated_elections_recovers_with_a_larger_capacity(boards
 
 
 def test_witness_log_holds_all_in_flight_entries_of_busy_servers(tmp_path, monkeypatch):
-    monkeypatch.setattr(micro.files, "_fsync", None)
+    monkeypatch.setattr(files, "_fsync", None)
     usual = {"window_messages": 64, "window_bytes": 1 << 22, "max_append_entries": 1024, "max_append_bytes": 1 << 18}
     servers = Boards(str(tmp_path), witnesses="c", capacity_bytes=1 << 20, snapshot_entries=10_000, **usual)
     servers.run(4000)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-import micro.files
-import micro.flash
+import quorate.micro.files
+import quorate.micro.flash
 from quorate.raft.entries import COMMAND
 from quorate.raft.ready import Write
 from quorate.raft.snapshot import ChunkRequest, Snapshot
@@ -77,7 +77,7 @@ def test_power_loss_on_a_full_flash_or_on_fat_loses_no_data(file_of_acts, varian
     assert survived_cuts(file_of_acts, variant, stride) > 50
 
 
-class PowerCuts(micro.files.Files):
+class PowerCuts(quorate.micro.files.Files):
     """Files in a real folder: before each sync and renaming, copies that have lost unsynced data are checked."""
 
     life = None
@@ -122,8 +122,8 @@ class PowerCuts(micro.files.Files):
 @pytest.mark.contract("D5")
 @pytest.mark.parametrize("story", [SEED, 18])
 def test_power_loss_at_any_sync_of_a_real_directory_loses_no_data(tmp_path, monkeypatch, story):
-    monkeypatch.setattr(micro.flash, "Files", PowerCuts)
-    monkeypatch.setattr(micro.files, "_fsync", None)  # what it would do is simulated
+    monkeypatch.setattr(quorate.micro.flash, "Files", PowerCuts)
+    monkeypatch.setattr(quorate.micro.files, "_fsync", None)  # what it would do is simulated
     life = Life(str(tmp_path / "raft"))
     monkeypatch.setattr(PowerCuts, "life", life)
 
@@ -266,7 +266,7 @@ def test_fault_at_start_gives_one_line_and_writes_nothing(tmp_path, node, capaci
     before = contents(tmp_path)
 
     with pytest.raises(StorageError, match=line) as raised:
-        micro.flash.Flash(str(tmp_path), capacity_bytes, print, node).load()
+        quorate.micro.flash.Flash(str(tmp_path), capacity_bytes, print, node).load()
 
     assert "\n" not in str(raised.value)
     assert contents(tmp_path) == before
@@ -304,7 +304,7 @@ def test_another_members_storage_is_rejected(tmp_path, node, is_witness):
     Member(str(tmp_path)).flash.close()
 
     with pytest.raises(StorageError, match=f"belongs to 'a', but the settings are for .*'{node}'"):
-        micro.flash.Flash(str(tmp_path), CAPACITY_BYTES, print, node, is_witness).load()
+        quorate.micro.flash.Flash(str(tmp_path), CAPACITY_BYTES, print, node, is_witness).load()
 
 
 def test_files_from_earlier_versions_are_readable(tmp_path):

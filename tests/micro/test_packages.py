@@ -8,7 +8,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from micro.build import shrink
+from quorate.micro.build import shrink
 from tests.micro import packages
 from tests.micro.packages import CHECKOUT, listed, needed
 from tests.micropython.interpreters import micropython  # noqa: F401

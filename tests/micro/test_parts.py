@@ -4,8 +4,8 @@ import struct
 
 import pytest
 
-from micro.codec import Malformed
-from micro.parts import Arrival, Departure
+from quorate.micro.codec import Malformed
+from quorate.micro.parts import Arrival, Departure
 
 
 def part(number, index, count, data=b"data"):

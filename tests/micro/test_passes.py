@@ -4,13 +4,13 @@ import ast
 
 import pytest
 
-from micro.passes.defer import load_on_call
-from micro.passes.link import link
-from micro.passes.names import shorten_attributes, shorten_parameters
-from micro.passes.program import Module
-from micro.passes.simplify import import_attributes, inline_constants, make_plain
-from micro.passes.texts import move_texts
-from micro.passes.unused import remove_unused
+from quorate.micro.passes.defer import load_on_call
+from quorate.micro.passes.link import link
+from quorate.micro.passes.names import shorten_attributes, shorten_parameters
+from quorate.micro.passes.program import Module
+from quorate.micro.passes.simplify import import_attributes, inline_constants, make_plain
+from quorate.micro.passes.texts import move_texts
+from quorate.micro.passes.unused import remove_unused
 
 
 def program_of(**sources):

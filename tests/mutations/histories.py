@@ -26,7 +26,7 @@ HISTORIES = (
         '                    answers[member] = TimedOut("no answer")\n                except (ReadFailed',
         '                    answers[member] = TimedOut("no answer")\n'
         '                    if getattr(request, "args", ())[1:] == ("linearizable",):\n'
-        "                        from raft.driver.actor import Read\n"
+        "                        from quorate.raft.driver.actor import Read\n"
         "                        query = request.args[0]\n"
         "                        def request(reply):\n"
         '                            return Read(query, "stale", lambda error, told: reply(error, told and told[0]))\n'

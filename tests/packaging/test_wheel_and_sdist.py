@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from quorate.layout import PACKAGES, SHORT_NAMES
+from quorate.layout import PACKAGES
 from tests.micro.packages import listed
 from tests.support import installed, timeouts
 
@@ -22,26 +22,15 @@ KINDS = ("wheel", "sdist")
 HERE = Path(__file__).parent
 TYPED_PROGRAM = """\
 import quorate
-from actors import LocalCluster
-from actors.recipes import Lock
-from micro.espnow import SCHEME
-from raft.actor import RoomLeft
-from raft.config import Config
-from storage.errors import DamagedStorage
-from transport_sim import OWN
-from transport_zmq import Client
+from quorate import Client, Config, LocalCluster
+from quorate.errors import DamagedStorage
 
-same: tuple[type[quorate.LocalCluster], type[quorate.Lock], type[quorate.Client]] = (LocalCluster, Lock, Client)
-config: quorate.Config = Config()
+same: tuple[type[quorate.LocalCluster], type[quorate.Client]] = (LocalCluster, Client)
 error: type[quorate.DamagedStorage] = DamagedStorage
 a: int = LocalCluster  # wrong
-b: int = Lock  # wrong
-c: int = SCHEME  # wrong
-d: int = Config()  # wrong
-e: int = DamagedStorage  # wrong
-f: str = OWN  # wrong
-g: int = Client  # wrong
-h: int = RoomLeft  # wrong
+b: int = Config()  # wrong
+c: int = DamagedStorage  # wrong
+d: int = Client  # wrong
 """
 
 
@@ -105,10 +94,10 @@ def path_in(kind, file):
     return "quorate" / file if kind == "wheel" and file.parts[0] in PACKAGES else file
 
 
-def test_wheel_has_one_package_and_aliases_for_the_old_names(contents):
+def test_wheel_has_one_package(contents):
     names = {file.parts[0] for file in contents["wheel"] if not file.parts[0].endswith(".dist-info")}
 
-    assert names == {"quorate", *(name + suffix for name in SHORT_NAMES for suffix in (".py", "-stubs"))}
+    assert names == {"quorate"}
     assert PurePosixPath("quorate/py.typed") in contents["wheel"]
 
 
@@ -172,12 +161,12 @@ def python_of(quorate):
     return str(Path(quorate).with_name("python"))
 
 
-def test_library_and_command_line_work_beside_own_modules_with_the_old_names(quorate, tmp_path):
-    for name in SHORT_NAMES:
+def test_library_and_command_line_work_beside_own_modules_named_like_our_folders(quorate, tmp_path):
+    for name in PACKAGES:
         (tmp_path / f"{name}.py").write_text(f"raise SystemExit('Quorate imported {name}')", encoding="utf-8")
-    shutil.copy(HERE / "new_program.py", tmp_path)
+    shutil.copy(HERE / "program.py", tmp_path)
 
-    run_to_success([python_of(quorate), "new_program.py"], tmp_path)
+    run_to_success([python_of(quorate), "program.py"], tmp_path)
     for arguments in (
         ["sim", "run", "--seed", "1", "--seconds", "1", "--nodes", "3"],
         ["state", "data", "--machine", "quorate:KeyValue"],
@@ -187,17 +176,10 @@ def test_library_and_command_line_work_beside_own_modules_with_the_old_names(quo
         assert ran.returncode == 0, ran.stderr
 
 
-def test_program_and_pickles_of_earlier_releases_work(quorate, tmp_path):
-    shutil.copy(HERE / "old_program.py", tmp_path)
-
-    run_to_success([python_of(quorate), "old_program.py"], tmp_path)
-
-
 @pytest.mark.long
 @pytest.mark.parametrize("quorate", ["wheel"], indirect=True)
 @pytest.mark.parametrize("checker", ["mypy", "pyright"])
-def test_old_names_have_types_unless_the_program_has_its_own(quorate, checker, tmp_path):
-    (tmp_path / "transport_sim.py").write_text("OWN = 1", encoding="utf-8")
+def test_type_checkers_know_the_installed_names(quorate, checker, tmp_path):
     (tmp_path / "program.py").write_text(TYPED_PROGRAM, encoding="utf-8")
     option = {"mypy": "--python-executable", "pyright": "--pythonpath"}[checker]
     command = [sys.executable, "-m", checker, option, python_of(quorate), "program.py"]
@@ -207,13 +189,3 @@ def test_old_names_have_types_unless_the_program_has_its_own(quorate, checker, t
     rejected = {int(line) for line in re.findall(r"program.py:(\d+)[:\d -]*error", ran.stdout)}
     wrong = {number for number, line in enumerate(TYPED_PROGRAM.splitlines(), 1) if line.endswith("# wrong")}
     assert rejected == wrong, ran.stdout + ran.stderr
-
-
-def test_overwritten_package_is_reported(quorate, tmp_path):
-    installed.build(tmp_path)
-    (tmp_path / "quorate" / "__init__.py").write_text("VERSION = 'of another distribution'\n", encoding="utf-8")
-
-    ran = run([quorate, "--help"], tmp_path, PYTHONPATH=str(tmp_path))
-
-    assert ran.returncode == 2, ran.stdout + ran.stderr
-    assert "another distribution named quorate" in ran.stderr

@@ -3,12 +3,12 @@
 import random
 from dataclasses import dataclass, field, replace
 
-from raft.entries import COMMAND, Entry
-from raft.membership import Configuration
-from raft.messages import SnapshotChunk
-from raft.ready import Write
-from raft.snapshot import Snapshot
-from raft.storage.fingerprint import EMPTY, extended
+from quorate.raft.entries import COMMAND, Entry
+from quorate.raft.membership import Configuration
+from quorate.raft.messages import SnapshotChunk
+from quorate.raft.ready import Write
+from quorate.raft.snapshot import Snapshot
+from quorate.raft.storage.fingerprint import EMPTY, extended
 
 CONFIGURATION = Configuration(("a", "b", "c"))
 INSTALLED_MS = 1  # the log time of snapshots that a leader sends

@@ -20,7 +20,7 @@ from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import T
 
 ROOT = Path(__file__).resolve().parents[2]
-STORE = ("--machine", "actors:KeyValue")
+STORE = ("--machine", "quorate:KeyValue")
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +68,7 @@ def test_text_output_describes_what_was_created(made, tmp_path):
 # Counts in the store; says each number once the store has acknowledged it.
 COUNTER = """
 import os, sys
-from actors import Config, LocalCluster
+from quorate import Config, LocalCluster
 often = Config(election_timeout_ms=300, heartbeat_interval_ms=50, snapshot_entries=40, snapshot_tail_entries=2)
 with LocalCluster(1, directory=sys.argv[1], config=often) as cluster:
     value = 0
@@ -122,13 +122,13 @@ def test_backup_fails_if_the_state_machine_is_needed_and_unavailable(tmp_path):
     member = tmp_path / "data" / "n1"
 
     refused(run("backup", member, file), 2, "the newest snapshot ends at 0: name the cluster's state")
-    for machine in ("nothing", "no.module:Machine", "actors:Nothing", "actors:DISTRIBUTION", ":x"):
+    for machine in ("nothing", "no.module:Machine", "quorate:Nothing", "quorate:VOTER", ":x"):
         ran = run("backup", member, file, "--machine", machine)
         assert (ran.exit_code, "Traceback" in ran.output) == (2, False)
         assert machine in ran.output.replace("\n", "")
     for path in ("./shop.py:Shop", r"C:\shop.py:Shop"):
         refused(run("backup", member, file, "--machine", path), 2, "MODULE:NAME")
-    refused(run("backup", member, file, "--machine", "actors:Config"), 2, "a class with a method apply(command)")
+    refused(run("backup", member, file, "--machine", "quorate:Config"), 2, "a class with a method apply(command)")
     machine = f"{BadMachine.__module__}:BadMachine"
     refused(run("backup", member, file, "--machine", machine), 2, "the state machine has failed: ZeroDivisionError")
     assert not file.exists()

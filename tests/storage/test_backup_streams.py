@@ -248,7 +248,7 @@ def test_broken_pipe_is_an_error(made, start):
 # The command line with a disk that stalls at its first sync, when the temporary files exist.
 STALLING = """
 import os, signal, time
-from actors.storage.real_disk import WritableDirectory
+from quorate.actors.storage.real_disk import WritableDirectory
 from quorate.cli.main import main
 
 def stall(*_):

@@ -238,6 +238,6 @@ def test_malformed_file_is_rejected(check, change):
 
 
 def test_untyped_machine_is_rejected():
-    result = quorate("check", "actors:KeyValue")
+    result = quorate("check", "quorate:KeyValue")
     assert result.exit_code == 2
     assert "subclass of quorate.Machine" in result.output

@@ -62,7 +62,7 @@ def test_backup_with_counters_near_overflow_is_rejected(numbers, tmp_path):
         assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize("machine", [[], ["--machine", "actors:KeyValue"]])
+@pytest.mark.parametrize("machine", [[], ["--machine", "quorate:KeyValue"]])
 @pytest.mark.parametrize(("revision", "lease"), [(MAXIMUM, 0), (1, MAXIMUM)])
 def test_store_with_counters_near_overflow_is_rejected(revision, lease, machine, tmp_path):
     item = (b"key", b"value" + (1).to_bytes(8, "big"), None)
@@ -131,7 +131,7 @@ def test_inconsistent_log_fails_commands_with_a_one_line_error(tmp_path):
         (tmp_path / "a").mkdir(exist_ok=True)
         (tmp_path / "a" / name).write_bytes(data)
     ran = CliRunner().invoke(
-        cli, ["backup", str(tmp_path / "a"), str(tmp_path / "file"), "--machine", "actors:KeyValue"]
+        cli, ["backup", str(tmp_path / "a"), str(tmp_path / "file"), "--machine", "quorate:KeyValue"]
     )
     assert ran.exit_code == 1, ran.exception
     assert "could not be decoded" in ran.stderr

@@ -17,7 +17,7 @@ KILLS = int(os.environ.get("QUORATE_KILLS", "8"))
 COUNTER = """
 import os
 import sys
-from actors import LocalCluster
+from quorate import LocalCluster
 
 with LocalCluster(int(sys.argv[2]), directory=sys.argv[1], sync=sys.argv[3]) as cluster:
     value = int(cluster.get("count") or 0)

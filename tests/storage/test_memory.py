@@ -27,8 +27,8 @@ BATCH = 256  # entries
 OPEN = """
 import json, sys
 from pathlib import Path
-from actors.storage.real_disk import RealDisk
-from storage.store import Store
+from quorate.actors.storage.real_disk import RealDisk
+from quorate.raft.storage.store import Store
 
 def most():
     (line,) = [line for line in open("/proc/self/status") if line.startswith("VmHWM")]

@@ -1,7 +1,7 @@
 """State machines for tests."""
 
-from raft.machines.kv import DONE, KeyValue, Result
-from raft.machines.kv_commands import get
+from quorate.raft.machines.kv import DONE, KeyValue, Result
+from quorate.raft.machines.kv_commands import get
 
 
 class Sums:

@@ -12,13 +12,13 @@ from quorate.transport_sim.soaking.runner import Plan, run_seeds
 
 ROOT = Path(__file__).resolve().parents[2]
 PRINT_DIGESTS = """
-from transport_sim import Simulation
+from quorate import Simulation
 for seed in range(5, 8):  # traces/test_recording.py compares the first five
     result = Simulation(seed, seconds=5, storage=None if seed < 6 else "real").run()
     print(seed, result.digest, result.events, sorted(result.faults.items()))
 """
 PRINT_DIGESTS_OF_DEPLOYS = """
-from transport_sim import Simulation
+from quorate import Simulation
 for seed in range(20):
     simulation = Simulation(seed, nodes=3, seconds=2)
     if simulation.deploys is not None:

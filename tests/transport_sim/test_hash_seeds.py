@@ -196,7 +196,7 @@ def test_unpicklable_machine_runs_with_a_warning():
 
 def test_monkeypatched_name_causes_no_violation(monkeypatch):
     """The second process imports the machine anew, with the old limit."""
-    import raft.machines.kv as kv
+    from quorate.raft.machines import kv
 
     class Versioned(Queue):
         def apply(self, command):
@@ -241,7 +241,7 @@ def test_machine_that_hangs_while_it_is_loaded_times_out(monkeypatch):
 
 
 SCRIPT = """
-from transport_sim import Simulation
+from quorate import Simulation
 
 print("begins")
 

@@ -92,7 +92,7 @@ def run_pytest(folder, *arguments, code=None, typed=None, **environment):
         (folder / "test_bank.py").write_text(code)
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     inherited.pop("PYTHONHASHSEED", None)
-    inherited["PYTEST_ADDOPTS"] = "-p transport_sim.pytest_plugin -p no:cacheprovider"
+    inherited["PYTEST_ADDOPTS"] = "-p quorate.transport_sim.pytest_plugin -p no:cacheprovider"
     inherited["PYTHONIOENCODING"] = "utf-8"
     return subprocess.run(
         f'"{sys.executable}" -m {typed}' if typed else [sys.executable, "-m", "pytest", *arguments],
@@ -239,7 +239,7 @@ def test_summary_shows_time_spent_and_skipped_checks(tmp_path):
 
 import threading
 
-from transport_sim import pytest_plugin
+from quorate.transport_sim import pytest_plugin
 
 pytest_plugin.SLOW_S = 0
 

@@ -182,7 +182,7 @@ def test_soak_resumes_after_a_kill_at_any_time(tmp_path):
     """Each time it is killed a little later, saving as often as it can; no run is lost, and none is counted twice."""
     program = (
         "import sys; from pathlib import Path\n"
-        "from transport_sim.soaking import soak; from transport_sim.soaking.runner import Plan\n"
+        "from quorate.transport_sim.soaking import soak; from quorate.transport_sim.soaking.runner import Plan\n"
         "soak.SAVE_EVERY_S = 0\n"
         f"soak.soak(Path(sys.argv[1]), {PLAN!r}, 1, progress=lambda p: print(p.next_seed, flush=True))\n"
     )

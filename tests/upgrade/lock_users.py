@@ -7,8 +7,8 @@ import sys
 
 import gevent
 
-from actors.recipes import Counter, Lock, Semaphore
-from transport_zmq import Client
+from quorate import Client
+from quorate.recipes import Counter, Lock, Semaphore
 
 GREENLETS = 3
 TURNS = 5

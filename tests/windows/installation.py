@@ -8,7 +8,7 @@ from tests.support import timeouts
 from tests.support.daemons import CHECKOUT
 from tests.windows.wine import WITHIN_S, booted
 
-SOURCE = ("quorate", "aliases", *PACKAGES, "setup.py", "setup.cfg", "pyproject.toml", "README.md", "LICENSE")
+SOURCE = ("quorate", *PACKAGES, "setup.py", "setup.cfg", "pyproject.toml", "README.md", "LICENSE")
 TESTS = ("tests", "examples", "docs", "bench", "pyproject.toml", "README.md")
 
 

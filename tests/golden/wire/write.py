@@ -8,10 +8,10 @@ other during a rolling upgrade.
 
 from pathlib import Path
 
+from quorate.transport_zmq.wire.codec import END, MessagePacker
+from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.versions import SENT_FROM
 from tests.golden.wire.samples import CLUSTER, INCARNATION, MESSAGES, NEW_IN
-from transport_zmq.wire.codec import END, MessagePacker
-from transport_zmq.wire.frame import PEER, Header
-from transport_zmq.wire.versions import SENT_FROM
 
 FOLDER = Path(__file__).resolve().parent
 

@@ -43,9 +43,9 @@ BUGS = {
 HUNT = """
 import json, sys
 from pathlib import Path
-from transport_sim.explore import trace
-from transport_sim.explore.bounds import Bounds
-from transport_sim.explore.walk import Limits, Walk
+from quorate.transport_sim.explore import trace
+from quorate.transport_sim.explore.bounds import Bounds
+from quorate.transport_sim.explore.walk import Limits, Walk
 walk = Walk(Bounds.of_object(json.loads(sys.argv[1])))
 found = walk.run(Limits(states=400_000)).violations
 if found:

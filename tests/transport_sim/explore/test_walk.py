@@ -112,7 +112,7 @@ def test_killed_exploration_can_be_resumed(whole, tmp_path):
     file = tmp_path / "walk"
     Walk(THREE_NODES, file=file).run(Limits(states=2_000))
     run = (
-        "import sys; from pathlib import Path; from transport_sim.explore import walk\n"
+        "import sys; from pathlib import Path; from quorate.transport_sim.explore import walk\n"
         "from tests.transport_sim.explore.worlds import THREE_NODES\n"
         "walk.SAVE_EVERY_S = 0.0; walk.ROUND = 50\n"
         "walk.Walk(THREE_NODES, file=Path(sys.argv[1])).run(show=lambda progress: print(flush=True))"

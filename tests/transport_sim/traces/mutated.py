@@ -21,7 +21,7 @@ RAISES = in_core(
 
 SEARCH = """
 import sys
-from transport_sim import Simulation
+from quorate import Simulation
 for seed in range(1000):
     simulation = Simulation(seed, int(sys.argv[1]), seconds=float(sys.argv[2]))
     if simulation.run().violation is not None and 60 < len(simulation.decisions) < 200:

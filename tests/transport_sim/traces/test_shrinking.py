@@ -24,9 +24,9 @@ from tests.transport_sim.traces import mutated, sample
 JUDGE = """
 import json, math, sys
 from dataclasses import asdict, replace
-from transport_sim.faults.kinds import KINDS
-from transport_sim.replay.replaying import Recipe
-from transport_sim.replay.shrinking import shrink
+from quorate.transport_sim.faults.kinds import KINDS
+from quorate.transport_sim.replay.replaying import Recipe
+from quorate.transport_sim.replay.shrinking import shrink
 
 def broken(recipe):
     simulation = recipe.simulation()

@@ -10,7 +10,7 @@ locals {
     [local.packer],
     [for name in ["pyproject.toml", "setup.cfg", "setup.py"] : "${local.checkout}/${name}"],
     flatten([
-      for package in ["actors", "aliases", "micro", "quorate", "raft", "transport_sim", "transport_zmq"] : [
+      for package in ["actors", "micro", "quorate", "raft", "transport_sim", "transport_zmq"] : [
         for name in fileset("${local.checkout}/${package}", "**/*.{py,html,css,js,svg}") : "${local.checkout}/${package}/${name}"
       ]
     ]),

@@ -1,4 +1,4 @@
-"""Uses each part of an installed Quorate, and fails if that imports any of its old top-level names."""
+"""Uses each part of an installed Quorate, and fails if that imports one of its packages by a short name."""
 
 import pkgutil
 import socket
@@ -7,7 +7,7 @@ from importlib import import_module
 
 import quorate
 from quorate import LocalCluster, Lock, Member, Simulation
-from quorate.layout import SHORT_NAMES
+from quorate.layout import PACKAGES
 
 with socket.create_server(("127.0.0.1", 0)) as unused:
     port = unused.getsockname()[1]
@@ -23,4 +23,4 @@ for module in pkgutil.walk_packages(quorate.__path__, "quorate."):
         continue
     if not module.name.endswith(("__main__", "micro.manifest")):  # these run when they are imported
         import_module(module.name)
-assert not sys.modules.keys() & SHORT_NAMES
+assert not sys.modules.keys() & PACKAGES

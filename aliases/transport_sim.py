@@ -1,7 +1,0 @@
-"""The old name of `quorate.transport_sim`. It steps aside for a program's own `transport_sim`."""
-
-from quorate.compat import replace_module
-
-DISTRIBUTION = "quorate-raft"
-
-replace_module(__name__)
