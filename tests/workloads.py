@@ -8,8 +8,6 @@ import argparse
 import sys
 from collections import Counter
 
-from quorate import Simulation
-from quorate.transport_sim.replay.users_runs import shrink
 from quorate.transport_sim.world.rng import RandomSource
 from tests.crons.crons import Crons
 from tests.deploys.deploys import Deploys
@@ -19,6 +17,7 @@ from tests.deploys.drills.timed import Handovers, Successions, Windows
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
+from tests.service.run import ServiceRun
 from tests.support.arguments import at_least
 from tests.workers.apps import Apps
 from tests.workers.guests import Guests
@@ -62,21 +61,21 @@ def simulation(seed, *workloads):
     """Return a run of these workloads, whose seed also picks its size."""
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
-        return Simulation(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+        return ServiceRun(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
     if workloads == (Workers, Apps):  # its drills need a single member, and take most of the time
-        return Simulation(seed, 1, seconds=1, workloads=workloads)
+        return ServiceRun(seed, 1, seconds=1, workloads=workloads)
     if Crons in workloads:
-        return Simulation(seed, 1, seconds=0.1, workloads=workloads)
+        return ServiceRun(seed, 1, seconds=0.1, workloads=workloads)
     if Replicas in workloads:
-        return Simulation(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
+        return ServiceRun(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
     if issubclass(workloads[0], Drill):
-        return Simulation(seed, 3, seconds=0.1, workloads=workloads)
+        return ServiceRun(seed, 3, seconds=0.1, workloads=workloads)
     if Releases in workloads:
-        return Simulation(
+        return ServiceRun(
             seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads
         )
     nodes = rng.pick((1, 3, 3) if Deploys in workloads or Lives in workloads else (1, 1, 3))
-    return Simulation(seed, nodes, seconds=rng.between(1, 5), workloads=workloads)
+    return ServiceRun(seed, nodes, seconds=rng.between(1, 5), workloads=workloads)
 
 
 def seen_in(seeds, *workloads):
@@ -110,7 +109,7 @@ def main():
             failed += 1
             print(f"seed {seed}: {result.violation.invariant}: {result.violation.message}"[:400], flush=True)
             if options.count == 1:
-                print(shrink(simulation(seed, *workloads)))
+                print(simulation(seed, *workloads).shrink())
     for what, times in sorted(seen.items()):
         print(f"{times:6} {what}")
     print(f"{failed} of {options.count} failed")

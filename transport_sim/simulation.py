@@ -55,7 +55,6 @@ from quorate.transport_sim.world.initial_state import write_initial_state
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.programs import LATEST
 from quorate.transport_sim.world.rng import DecisionLog, RandomSource
-from quorate.transport_sim.world.slicer import draw_slicing
 from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
@@ -71,9 +70,6 @@ from .user_test import UserTest, checked_jobs, checked_kinds, checked_run
 
 if TYPE_CHECKING:
     from quorate.transport_sim.workloads.embedded import EmbeddedMembers
-
-    from .service.service import Service
-    from .service.workload import Workload as ServiceWorkload
 
 __all__ = ["COUNTED", "Result", "Simulation", "SimulationFailed", "Violation"]
 
@@ -118,8 +114,6 @@ class Simulation:
             check the store against its model.
         while_leader: leader-only jobs, as generator functions that each take a `requests.SimClient` and a `Lead`. With
             them, every host runs an embedded member, which starts the jobs as `Member.while_leader` does.
-        workloads: for Quorate's own development. They take the place of the usual clients and faults; see "Workloads"
-            in CONTRIBUTING.md.
 
     Raises:
         InvalidConfig: an argument is out of range.
@@ -145,7 +139,6 @@ class Simulation:
         second_process: bool = True,
         store_workload: bool = False,
         while_leader: Sequence[Callable[..., Generator[Any, Any, Any]]] = (),
-        workloads: Sequence[type[ServiceWorkload]] = (),
     ) -> None:
         self.seed = seed
         checked_run(seed, nodes, seconds, climate, storage)
@@ -159,16 +152,10 @@ class Simulation:
         self._second_process = second_process
         jobs = checked_jobs(while_leader, sync)
         self._user_test = UserTest(machine, tuple(clients), invariant, at_end, store_workload, jobs)
-        self._workloads: tuple[type[ServiceWorkload], ...] = ()
         self._hash_seeds: HashSeedCheck | None = None
         self._meter = meter
         self.deploys: Deploys | None = None
-        self.service: Service | None = None
-        root = RandomSource(seed, DecisionLog(only))
-        if workloads:
-            self._build_service(root, nodes, workloads)
-        else:
-            self._build_run(root, nodes)
+        self._build_run(RandomSource(seed, DecisionLog(only)), nodes)
         if trace is not None:
             trace(self._header(only))
             recorder = self.cluster.start_trace(trace)
@@ -188,24 +175,8 @@ class Simulation:
         self.leader = cluster.leader
         self.config = cluster.setting.config
 
-    def _build_service(self, root: RandomSource, nodes: int, workloads: object) -> None:
-        from .service.service import Service, checked_workloads, draw_plan  # imports most of the product
-
-        self._workloads = checked_workloads(workloads)
-        others = vars(self._user_test) | {"climate": self._given["climate"], "sync": self._given["sync"]}
-        for name, value in others.items():
-            if value:
-                raise InvalidConfig("workloads", workloads, f"empty if `{name}` is given")
-        plan = draw_plan(root.fork("plan"), nodes, self._workloads, self._kinds)
-        plan.storage = self._given["storage"] or plan.storage
-        plan.sliced_work, plan.long_work = draw_slicing(root.fork("slices"), self._kinds)
-        self.service = Service(root, plan)
-        self._climate: str | None = None
-        self.tracker = self.service.tracker
-        self._use(self.service.cluster)
-
     def _build_run(self, root: RandomSource, nodes: int) -> None:
-        """Draw a run without workloads, whose clients and faults schedule themselves."""
+        """Draw the run, whose clients and faults schedule themselves."""
         seed = self.seed
         seconds = self._seconds
         user_test = self._user_test
@@ -368,7 +339,6 @@ class Simulation:
             "storage": setting.storage,
             "only": None if only is None else sorted(only),
             **({"machine": self._user_test.machine_name} if self._user_test else {}),
-            **({"machine": self._workload_names} if self._workloads else {}),  # no trace can replay them either
             "members": [{"id": id, "part": parts.get(id, "spare")} for id in setting.ids],
             "election_timeout_ms": self.config.election_timeout_ms,
         }
@@ -387,12 +357,7 @@ class Simulation:
             "storage": self._given["storage"],
             "user_test": self._user_test,
             "second_process": self._second_process,
-            "workloads": self._workloads,
         }
-
-    @property
-    def _workload_names(self) -> str:
-        return f"[{', '.join(workload.__name__ for workload in self._workloads)}]"
 
     @property
     def _ledgers(self) -> list[Ledger]:
@@ -411,7 +376,7 @@ class Simulation:
         """The command that repeats the run, or a Python expression if the run has a custom machine or sync policy."""
         nodes = len(self.cluster.setting.configuration.voters)
         kinds = format_kinds(self._kinds)
-        if not (self._user_test or self._workloads) and self._given["sync"] is None:
+        if not self._user_test and self._given["sync"] is None:
             kinds = shells.quote(kinds)
             command = f"quorate sim run --seed {self.seed} --nodes {nodes} --faults {kinds} --seconds {self._seconds!r}"
             return f"{command} --climate {self._profile.climate} --storage {self.cluster.setting.storage_option}"
@@ -419,8 +384,6 @@ class Simulation:
         given = "".join(f", {name}={value!r}" for name, value in self._given.items() if value is not None)
         if not self._second_process:
             given += ", second_process=False"
-        if self._workloads:
-            given += f", workloads={self._workload_names}"
         if self._only is not None:
             given += f", only={sorted(self._only)}"
         return f"Simulation({run}{self._user_test.shown() if self._user_test else ''}{given}).run()"
@@ -431,13 +394,7 @@ class Simulation:
         return self.cluster.rng.decision_log.keys
 
     def start(self) -> None:
-        """Start every node. `run` calls this for you.
-
-        Raises:
-            InvalidConfig: the run has workloads, which only `run` can drive.
-        """
-        if self._workloads:
-            raise InvalidConfig("workloads", self._workloads, "empty if you call `start` instead of `run`")
+        """Start every node. `run` calls this for you."""
         self.cluster.start()
         if self.neighbour is not None:
             self.neighbour.start()
@@ -471,9 +428,6 @@ class Simulation:
 
     def close(self) -> None:
         """Stop every node."""
-        if self.service is not None:
-            self.cluster.close()
-            return
         for client in self.real_clients:
             client.stop()
         for process in self.processes:
@@ -535,7 +489,7 @@ class Simulation:
             lost=self._lost,
             unchecked="" if self._hash_seeds is None else self._hash_seeds.problem,
             replay=self._replay,
-            **(self._count_requests() if self.service is None else {}),
+            **self._count_requests(),
         )
 
     def _count_requests(self) -> dict[str, Any]:
@@ -552,10 +506,6 @@ class Simulation:
         }
 
     def _play(self) -> None:
-        if self.service is not None:
-            with self.service:
-                self.service.play(self._seconds)
-            return
         self.start()
         if self._user_test:
             self._begin_upgrades()
@@ -573,10 +523,6 @@ class Simulation:
             aftermath = Aftermath(self.cluster)
             self._end_faults()
             aftermath.check()
-        if not self._user_test and self._kinds == KINDS:
-            from .drills.rotation import run_drills  # a user's tests need not import them
-
-            run_drills(self.seed, self._seconds)
         if self._hash_seeds is not None and self._lost is None:
             self.cluster.setting.application.stopwatch.run(COMPARISON, self._hash_seeds.check)
 

@@ -21,10 +21,10 @@ from quorate.member.timetables import Every
 from quorate.raft.errors import QuorateError
 from quorate.raft.machines import kv_ranges
 from quorate.runtime.schedules import PREFIX, Progress
-from quorate.transport_sim.service.worker import Worker
-from quorate.transport_sim.service.workload import Workload
 from tests.crons.drills import DRILLS, GRACE_S, INTERVAL_S, KEY, PROMPT_S, require
 from tests.crons.ports import HostJobs, TappedCalls, served
+from tests.service.worker import Worker
+from tests.service.workload import Workload
 from tests.support.drills import happens_within, in_drill
 from tests.workers.schedules import START_MS
 from tests.workers.scripts import result, until_ready

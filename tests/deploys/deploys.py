@@ -11,8 +11,6 @@ from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.raft.errors import ProposalRefused, StateDiffers
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.state_digest import EVERY_MS
-from quorate.transport_sim.service.service import AbandonedError
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
@@ -22,6 +20,8 @@ from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
 from tests.deploys.model import Call, Model, by_id
 from tests.deploys.onlooker import is_named_by, step_of
+from tests.service.service import AbandonedError
+from tests.service.workload import Step, Workload
 
 CLEAN = "clean"
 KILLED = "killed"

@@ -9,8 +9,6 @@ from quorate.raft.changes import LEARNER, VOTER, Change
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import StorageFailed
 from quorate.runtime.options import AUTO
-from quorate.transport_sim.service.worker import STOP_TIMEOUT_MS
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
@@ -22,6 +20,8 @@ from tests.deploys.replica_rules import enforce_rules
 from tests.deploys.shop import EDITS, Release
 from tests.deploys.signals import Signals
 from tests.deploys.troubles import Troubles
+from tests.service.worker import STOP_TIMEOUT_MS
+from tests.service.workload import Step, Workload
 
 STOPS = (CLEAN, KILLED, POWER_LOSS, RELOADED)
 MIXES = (("pay", "tip", "remind", "audit"), ("pay", "tip", "remind"), ("tip", "remind"), ("pay",), ("tip",))

@@ -5,12 +5,12 @@ from itertools import product
 
 import pytest
 
-from quorate import Simulation
 from quorate.typed.hooks import Hooks
 from quorate.typed.safety.compatibility import Compatibility
 from quorate.typed.safety.in_force import SchemaInForce
 from quorate.typed.specification import Specification
 from tests.deploys.deploys import ROLLS, Deploys
+from tests.service.run import ServiceRun
 from tests.support.seeds import first_find, reach_all
 from tests.workloads import seen_in
 
@@ -27,7 +27,7 @@ def test_first_cases():
 @pytest.mark.parametrize("nodes", [2, 5])
 def test_other_numbers_of_members(nodes):
     for seed in range(6):
-        Simulation(seed, nodes, seconds=0.5, workloads=[Deploys]).run().check()
+        ServiceRun(seed, nodes, seconds=0.5, workloads=[Deploys]).run().check()
 
 
 @pytest.mark.long

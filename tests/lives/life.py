@@ -14,10 +14,10 @@ from quorate.raft.members.tenure import Tenures
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import HeartbeatEcho
 from quorate.runtime.options import AUTO
-from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_zmq.wire.frame import PEER, Header
+from tests.service.workload import Workload
 
 NAMES = tuple(f"n{number}" for number in range(1, 10))
 E = 1000  # the election timeout

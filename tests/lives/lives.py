@@ -4,11 +4,11 @@ from quorate.raft.changes import REMOVED, Change
 from quorate.runtime.membership.yielding import YOUNG_S
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.checks.quorums import is_quorum
-from quorate.transport_sim.service.workload import Step
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.lives.life import NAMES, E, Life
+from tests.service.workload import Step
 
 YIELD_TIMEOUTS = 5  # contract M19
 

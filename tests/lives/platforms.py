@@ -10,10 +10,10 @@ from quorate.raft.errors import QuorateError
 from quorate.raft.membership import Configuration
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.checks.quorums import is_quorum
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
+from tests.service.workload import Step, Workload
 from tests.workers.releases import First, Second, Third
 
 MAX_REPLICAS = 20

@@ -12,10 +12,10 @@ from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.messages import VoteRequest
 from quorate.runtime.membership.yielding import HOLD_TIMEOUTS
-from quorate.transport_sim.service.service import Service, draw_plan
 from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import E, Life
 from tests.lives.lives import YIELD_TIMEOUTS
+from tests.service.service import Service, draw_plan
 from tests.support.logs import captured_log
 from tests.workers.scripts import result
 

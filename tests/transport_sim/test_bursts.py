@@ -2,10 +2,9 @@
 
 import pytest
 
-from quorate import Simulation
-from quorate.transport_sim.drills.bursts.rotation import BURSTS, SECONDS_PER_BURST, run_bursts
 from quorate.transport_sim.workloads.store import small
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.transport_sim.drills.bursts.rotation import BURSTS, SECONDS_PER_BURST, run_bursts
 
 ROUND_S = SECONDS_PER_BURST * len(BURSTS)
 
@@ -33,14 +32,3 @@ def test_method_that_does_nothing_is_found(module, owner, method, promises, monk
         run_bursts(0, 40 * ROUND_S)
 
     assert raised.value.invariant in promises
-
-
-@pytest.mark.long
-def test_run_reports_what_its_burst_finds(monkeypatch):
-    monkeypatch.setattr("quorate.raft.machines.result_codec.Budget.spend", lambda *arguments: None)
-    seed = [name for name, _ in BURSTS].index("results")
-
-    violation = Simulation(seed, 1, seconds=SECONDS_PER_BURST, only=()).run().violation
-
-    assert violation.invariant == "A3"
-    assert violation.message.startswith("a drill failed, which is not traced: in a burst of results, the budget")

@@ -4,9 +4,9 @@ import pytest
 
 from quorate.raft.driver import backlog, idle_snapshots
 from quorate.raft.driver.shared_snapshots import SharedSnapshots
-from quorate.transport_sim.drills.loads.rotation import DRILLS, drill_of, run_drill
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.seeds import CLUSTER_SECONDS
+from tests.transport_sim.drills.loads.rotation import DRILLS, drill_of, run_drill
 
 
 def test_any_forty_seeds_have_each_drill():

@@ -8,10 +8,11 @@ from quorate import Simulation
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.node import Node
 from quorate.transport_sim.cluster import Cluster
-from quorate.transport_sim.service.ports import SimPipe
 from quorate.transport_sim.soaking.runner import Plan, run_seed
 from quorate.transport_sim.world import scheduler
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.service.ports import SimPipe
+from tests.service.run import ServiceRun
 from tests.workers.workers import Workers
 
 pytestmark = pytest.mark.contract("S9")
@@ -65,7 +66,7 @@ def test_error_in_our_own_machine_is_not_blamed_on_a_user(monkeypatch):
 def test_error_in_a_worker_names_a_promise(monkeypatch):
     monkeypatch.setattr(SimPipe, "send", divide)
 
-    violation = Simulation(1, nodes=3, workloads=[Workers]).run().violation
+    violation = ServiceRun(1, nodes=3, workloads=[Workers]).run().violation
 
     assert violation.invariant == "S9"
     assert re.search(HERE, violation.message)

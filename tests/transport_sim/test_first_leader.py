@@ -9,12 +9,12 @@ from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.members.machine_versions import MachineNote
 from quorate.raft.messages import TimeoutNow
-from quorate.transport_sim.drills.unwrapped.client import encoded
-from quorate.transport_sim.drills.unwrapped.cluster import UnwrappedCluster
-from quorate.transport_sim.drills.unwrapped.machines import Visits, tally
-from quorate.transport_sim.drills.unwrapped.operator import Operator
 from quorate.transport_sim.world.rng import RandomSource
 from tests.raft.member import signed
+from tests.transport_sim.drills.unwrapped.client import encoded
+from tests.transport_sim.drills.unwrapped.cluster import UnwrappedCluster
+from tests.transport_sim.drills.unwrapped.machines import Visits, tally
+from tests.transport_sim.drills.unwrapped.operator import Operator
 
 pytestmark = [pytest.mark.contract("C12", "M15"), pytest.mark.long]
 

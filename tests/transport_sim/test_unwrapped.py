@@ -6,12 +6,12 @@ from quorate import MachineDiffers
 from quorate.raft.machines.first_machine import FirstMachine
 from quorate.raft.machines.machine_version import MachineVersion
 from quorate.raft.members import machine_addition
-from quorate.transport_sim.drills.unwrapped.disputes import DISPUTES
-from quorate.transport_sim.drills.unwrapped.duties import DUTIES
-from quorate.transport_sim.drills.unwrapped.operator import Operator
-from quorate.transport_sim.drills.unwrapped.stories import PERIOD, ROTATION, Stories, play_story
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.support.seeds import first_seed
+from tests.transport_sim.drills.unwrapped.disputes import DISPUTES
+from tests.transport_sim.drills.unwrapped.duties import DUTIES
+from tests.transport_sim.drills.unwrapped.operator import Operator
+from tests.transport_sim.drills.unwrapped.stories import PERIOD, ROTATION, Stories, play_story
 
 pytestmark = [pytest.mark.contract("C12", "M15"), pytest.mark.long]
 

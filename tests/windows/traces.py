@@ -9,6 +9,7 @@ from pathlib import Path
 from quorate import Machine, Simulation, command
 from quorate.transport_sim.faults.fault_profile import CLIMATES
 from quorate.transport_sim.traces.recording import trace_file
+from tests.service.run import ServiceRun
 from tests.workloads import WORKLOADS
 
 SERVICES = ("workers calls queues", "deploys", "workers schedules jobs leases", "lives", "releases", "replicas guests")
@@ -50,7 +51,7 @@ def typed(seed, trace):
 
 def service(seed, trace):
     workloads = [WORKLOADS[name] for name in SERVICES[seed % len(SERVICES)].split()]
-    return Simulation(seed, 3, seconds=1, workloads=workloads, trace=trace)
+    return ServiceRun(seed, 3, seconds=1, workloads=workloads, trace=trace)
 
 
 KINDS = (core, typed, service, failing)

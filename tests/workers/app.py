@@ -18,10 +18,10 @@ from quorate.member.lifecycle import Lifecycle
 from quorate.member.local import local_reads
 from quorate.member.member import Member
 from quorate.raft.errors import QuorateError
-from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.loop import SimLoop
 from quorate.transport_sim.world.machine import Machine
+from tests.service.worker import Worker
 from tests.workers.threads import Thread, block_on
 
 EXIT_SHARE = 0.3  # of the programs, which exit without closing their member

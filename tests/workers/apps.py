@@ -14,10 +14,10 @@ from unittest.mock import patch
 from quorate.member.ticks import claim, steward
 from quorate.raft.errors import QuorateError
 from quorate.raft.machines import kv_commands
-from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.typed.requests import Declared
+from tests.service.workload import Workload
 from tests.support.drills import in_drill
 from tests.workers.app import App
 from tests.workers.audit import why_untrue

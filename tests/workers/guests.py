@@ -15,13 +15,13 @@ from quorate.member.lifecycle import Lifecycle, ProcessPorts
 from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.session_commands import StoreBytes
-from quorate.transport_sim.service.ports import SimPipe, WorkerLoop
-from quorate.transport_sim.service.worker import SimRendezvous
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_zmq.sockets.address import Address
+from tests.service.ports import SimPipe, WorkerLoop
+from tests.service.worker import SimRendezvous
+from tests.service.workload import Step, Workload
 from tests.support.drills import in_drill
 from tests.workers.drills.in_run.guests import drill_guests
 

@@ -11,11 +11,11 @@ from quorate.member.sharing.copies import Copy
 from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.raft.machines import kv_commands
 from quorate.transport_sim.histories import ADD, COUNTER, GET, Recorder
-from quorate.transport_sim.service.workload import Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.workloads.workload import judge
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
+from tests.service.workload import Workload
 
 PATIENT_S = 10.0
 LATE_S = 1.0  # by which a call may outlast its timeout

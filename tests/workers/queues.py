@@ -15,11 +15,11 @@ from quorate.queues import operations, stored
 from quorate.queues.workforce import FLUSH_S
 from quorate.raft.machines.kv_commands import QUEUE_LEVEL
 from quorate.raft.machines.kv_queues import ABANDONED, _Queue
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.typed.packing import unpack
+from tests.service.workload import Step, Workload
 
 PREFIX = b"quorate/queues/q/"
 PRIORITIES = (0, 0, -100, 0, 1, 0, 100)

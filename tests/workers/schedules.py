@@ -17,10 +17,10 @@ from quorate.member.ticks.runner import Ticks
 from quorate.member.timetables import Every
 from quorate.raft.machines import kv_commands, kv_ranges
 from quorate.runtime.schedules import PREFIX, Progress
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
+from tests.service.workload import Step, Workload
 from tests.workers.workers import Workers
 
 START_MS = 1_800_000_000_000

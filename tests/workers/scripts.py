@@ -1,8 +1,8 @@
 """The steps of a scripted run of a `Service`."""
 
-from quorate.transport_sim.service.environment import Plan
-from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.world.rng import RandomSource
+from tests.service.environment import Plan
+from tests.service.service import Service
 
 
 def scripted(members, **plan):

@@ -4,14 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from quorate import Simulation
-from quorate.raft.errors import InvalidConfig
 from quorate.runtime import assembly
 from quorate.runtime.options import AUTO
-from quorate.transport_sim.replay.users_runs import UsersRecipe, shrink
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
+from tests.service.run import ServiceRun
 from tests.support.seeds import first_seed
 from tests.workers.programs import Calls, Jobs
 from tests.workers.queues import Queues
@@ -32,7 +30,7 @@ def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_depl
         # Only the checker counts commits.
         return is_deployed and is_shared and result.situations["jobs done"] and result.commits > 100
 
-    runs = (Simulation(seed, 3, seconds=2, workloads=[Workers, Queues, Deploys]) for seed in range(40))
+    runs = (ServiceRun(seed, 3, seconds=2, workloads=[Workers, Queues, Deploys]) for seed in range(40))
 
     assert any(map(has_everything, runs))
 
@@ -43,7 +41,7 @@ def test_all_workloads_together(seed):
     # Each of these needs the machine or the hosts to itself.
     apart = "visitors", "replicas", "apps", "crons", "untyped"
     workloads = [each for name, each in WORKLOADS.items() if name not in apart and not issubclass(each, Releases)]
-    Simulation(seed, 3, seconds=3, workloads=workloads).run().check()
+    ServiceRun(seed, 3, seconds=3, workloads=workloads).run().check()
 
 
 @pytest.mark.long
@@ -62,7 +60,7 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
         return load_node(replace(settings, accept_changes=("results",)), *arguments)
 
     def deploying(seed):
-        return Simulation(seed, 1, seconds=3, workloads=[Deploys])
+        return ServiceRun(seed, 1, seconds=3, workloads=[Deploys])
 
     def fails_after_an_edited_body(seed):
         run = deploying(seed)
@@ -74,7 +72,7 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setattr(assembly, "_load_node", accept_any_replay)
         seed = first_seed(fails_after_an_edited_body, range(300), record="any replay is accepted")
-        small = shrink(deploying(seed), seconds=600, jobs=1)
+        small = deploying(seed).shrink(seconds=600, jobs=1)
 
         assert small.shrunk.decisions_after <= 3
         assert any("): killed" in line or "): power loss" in line for line in small.story)  # either causes a replay
@@ -84,39 +82,19 @@ def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
 
 
 def test_shrinking_starts_from_the_same_run_on_the_real_storage():
-    run = Simulation(1, 1, seconds=1, storage="real", workloads=[Workers])
+    run = ServiceRun(1, 1, seconds=1, storage="real", workloads=[Workers])
 
-    assert UsersRecipe(**run.settings).simulation().run() == run.run()
+    assert run.recipe.simulation().run() == run.run()
 
 
 def test_run_leaves_out_the_steps_of_other_kinds():
-    result = Simulation(1, 1, "crash", 8, workloads=[Workers]).run().check()
+    result = ServiceRun(1, 1, "crash", 8, workloads=[Workers]).run().check()
 
     assert {name for name, times in result.faults.items() if times} - {"lost-write"} == {"kill"}
 
 
 @pytest.mark.parametrize("workloads", [[Workers, Queues, Schedules], [Lives]], ids=["workers", "lives"])
 def test_run_without_faults_has_none(workloads):
-    result = Simulation(3, 1, "none", 2, workloads=workloads).run().check()
+    result = ServiceRun(3, 1, "none", 2, workloads=workloads).run().check()
 
     assert not any(result.faults.values())
-
-
-@pytest.mark.parametrize(
-    ("name", "value"),
-    [("clients", [iter]), ("invariant", bool), ("at_end", bool), ("store_workload", True), ("sync", "always")],
-)
-def test_argument_that_workloads_would_ignore_is_rejected(name, value):
-    with pytest.raises(InvalidConfig, match=f"must be empty if `{name}` is given"):
-        Simulation(1, workloads=[Workers], **{name: value})
-
-
-@pytest.mark.parametrize("workloads", [Workers, "workers", ["workers"], [int], [[Workers]], [Workers, Workers]])
-def test_invalid_workloads_are_rejected(workloads):
-    with pytest.raises(InvalidConfig, match="subclasses of `Workload`, each at most once"):
-        Simulation(1, workloads=workloads)
-
-
-def test_workloads_cannot_be_started_by_hand():
-    with pytest.raises(InvalidConfig, match="`start` instead of `run`"):
-        Simulation(1, workloads=[Workers]).start()

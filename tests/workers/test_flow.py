@@ -2,8 +2,8 @@
 
 import pytest
 
-from quorate.transport_sim.service.flow import Flow
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.service.flow import Flow
 
 
 def test_only_a_time_may_be_repeated_and_only_after_a_guest_has_sent_its_clock():

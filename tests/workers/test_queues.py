@@ -10,9 +10,9 @@ import pytest
 from quorate import AsyncQueue, JobLost, OutcomeUnknown, QueueEmpty
 from quorate.queues import operations
 from quorate.queues.workforce import WATCHES
-from quorate.transport_sim.service.environment import Plan
-from quorate.transport_sim.service.service import Service
 from quorate.transport_sim.world.rng import RandomSource
+from tests.service.environment import Plan
+from tests.service.service import Service
 from tests.workers import queues
 
 

@@ -3,9 +3,9 @@
 from functools import partial
 
 from quorate.actors.errors import SchemaDiffers
-from quorate.transport_sim.service.worker import Worker
-from quorate.transport_sim.service.workload import Step
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.service.worker import Worker
+from tests.service.workload import Step
 from tests.workers.releases import Extended, First, Migrating, Retyped
 from tests.workers.workers import Workers
 

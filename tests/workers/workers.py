@@ -12,11 +12,11 @@ from quorate.member.sharing.editions import HEAD_START_S
 from quorate.raft.errors import MachineDiffers, QuorateError
 from quorate.raft.machines.session_commands import plain
 from quorate.runtime.options import AUTO
-from quorate.transport_sim.service.worker import Worker
-from quorate.transport_sim.service.workload import Step, Workload
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
+from tests.service.worker import Worker
+from tests.service.workload import Step, Workload
 from tests.workers.audit import why_untrue
 from tests.workers.releases import Breaking, First, Retyped, Second, Third, rewriting
 

@@ -38,23 +38,22 @@ class UsersRecipe(Recipe):
 
     Attributes:
         user_test: the machine, the clients and the conditions.
-        second_process, workloads: see `Simulation`.
+        second_process: see `Simulation`.
     """
 
     user_test: UserTest = UserTest()
     second_process: bool = True
-    workloads: tuple[Any, ...] = ()
 
     def simulation(self, trace: Callable[[Line], None] | None = None, **more: Any) -> Simulation:
         more |= vars(self.user_test)
-        return super().simulation(trace, second_process=self.second_process, workloads=self.workloads, **more)
+        return super().simulation(trace, second_process=self.second_process, **more)
 
 
 @dataclass(frozen=True)
 class _PackedRecipe(UsersRecipe):
     """A recipe that can be sent to a new interpreter. Each run there gets a fresh copy of the user's closures."""
 
-    packed: bytes = field(default=b"", repr=False)  # `user_test` and `workloads`, pickled by value
+    packed: bytes = field(default=b"", repr=False)  # `user_test`, pickled by value
 
     def __reduce__(self) -> tuple[Any, ...]:
         settings = {each.name: getattr(self, each.name) for each in fields(Recipe)}
@@ -62,8 +61,7 @@ class _PackedRecipe(UsersRecipe):
 
 
 def _unpack(packed: bytes, second_process: bool, settings: dict[str, Any]) -> UsersRecipe:
-    user_test, workloads = pickle.loads(packed)
-    return UsersRecipe(**settings, user_test=user_test, second_process=second_process, workloads=workloads)
+    return UsersRecipe(**settings, user_test=pickle.loads(packed), second_process=second_process)
 
 
 @dataclass(frozen=True)
@@ -114,7 +112,7 @@ def shrink(simulation: Simulation, seconds: float = SHRINKING_S, jobs: int | Non
     recipe = UsersRecipe(**simulation.settings)
     if not children.FORK_IS_SAFE:
         recipe = _packed(recipe) or recipe
-    with _workers(_run, recipe, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S) as workers:
+    with _workers(trial_of, recipe, jobs or os.cpu_count() or 1, FIRST_RUN_TIMEOUT_S) as workers:
         first = next(workers.answers([recipe]))
         if not isinstance(first, NoAnswer) and first.broken is not None:
             # Unless the failure came from the hash seed check, skip the second process in the many candidate runs.
@@ -133,10 +131,10 @@ def _packed(recipe: UsersRecipe) -> _PackedRecipe | None:
     from quorate.transport_sim.hash_seeds.by_value import dumps
 
     try:
-        packed = _PackedRecipe(**vars(recipe), packed=dumps((recipe.user_test, recipe.workloads)))
+        packed = _PackedRecipe(**vars(recipe), packed=dumps(recipe.user_test))
     except Exception:  # pickling a user's objects can raise anything
         return None
-    with _workers(_run, packed, 1, FIRST_RUN_TIMEOUT_S) as workers:
+    with _workers(trial_of, packed, 1, FIRST_RUN_TIMEOUT_S) as workers:
         there = next(workers.answers([packed]))
     if isinstance(there, NoAnswer):
         if there.hangs:
@@ -145,7 +143,7 @@ def _packed(recipe: UsersRecipe) -> _PackedRecipe | None:
     if there.broken is None:
         return None
     # Whether a dependence on the hash seed shows here too is a matter of chance.
-    return packed if there.broken[1] == PLACE or there.broken == _run(recipe).broken else None
+    return packed if there.broken[1] == PLACE or there.broken == trial_of(recipe).broken else None
 
 
 def _workers(
@@ -164,7 +162,8 @@ def _without_rotation(function: Callable[[Recipe], Answer], recipe: Recipe) -> A
     return function(recipe)
 
 
-def _run(recipe: Recipe) -> Trial:
+def trial_of(recipe: Recipe) -> Trial:
+    """Run a candidate of the search."""
     simulation = recipe.simulation()
     result = simulation.run()
     return Trial(_broken(result), result.events, tuple(simulation.decisions))
@@ -181,7 +180,5 @@ def _broken(result: Result) -> tuple[str, str | None] | None:
 
 def _describe(recipe: Recipe) -> tuple[str, list[str], str]:
     lines: list[Line] = []
-    simulation = recipe.simulation(lines.append)
-    result = simulation.run()
-    events = story(lines) if simulation.service is None else simulation.service.story
-    return "" if result.violation is None else result.violation.message, events, result.replay
+    result = recipe.simulation(lines.append).run()
+    return "" if result.violation is None else result.violation.message, story(lines), result.replay

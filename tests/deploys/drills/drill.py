@@ -1,7 +1,7 @@
 """The base of the workloads that follow a script on three members, without random steps."""
 
-from quorate.transport_sim.service.workload import Step
 from tests.deploys.rollouts import MIXES, Releases
+from tests.service.workload import Step
 from tests.support.drills import in_drill
 
 

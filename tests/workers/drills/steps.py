@@ -2,8 +2,8 @@
 
 from contextlib import contextmanager
 
-from quorate.transport_sim.service.workload import Step
 from quorate.transport_sim.world.machine import addressed
+from tests.service.workload import Step
 from tests.workers.releases import First
 
 HELD_UP = "processes with other code or settings are still running"

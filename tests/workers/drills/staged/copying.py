@@ -10,7 +10,7 @@ from quorate.raft.driver.idle_snapshots import IdleSnapshots
 from quorate.raft.errors import ReadFailed
 from quorate.raft.machines import state_digest
 from quorate.raft.machines.state_digest import StateDigest
-from quorate.transport_sim.service.environment import Plan
+from tests.service.environment import Plan
 from tests.workers.drills.staged.drill import worker_drill
 from tests.workers.drills.staged.stage import PIPE_S, REPORT_S, flow_of
 from tests.workers.drills.steps import stalled

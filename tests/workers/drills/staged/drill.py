@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from quorate.member.sharing import attachment, copies
 from quorate.member.sharing.copies import MAX_QUEUED_BYTES, MESSAGE_BYTES
-from quorate.transport_sim.service.environment import Plan
 from quorate.transport_sim.world.rng import RandomSource
+from tests.service.environment import Plan
 from tests.workers.drills.staged.stage import Stage
 from tests.workers.releases import First
 

@@ -11,9 +11,9 @@ from unittest.mock import patch
 
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.errors import QuorateError
-from quorate.transport_sim.service.service import Service
-from quorate.transport_sim.service.worker import Worker
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.service.service import Service
+from tests.service.worker import Worker
 from tests.support.drills import happens_within
 from tests.workers.audit import why_untrue
 from tests.workers.drills.steps import add_command

@@ -18,9 +18,9 @@ from quorate.raft.machines.session_commands import MACHINE_LEVEL, STORE_LEVEL, S
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 from quorate.raft.machines.side_store import SideStore, new_store
-from quorate.transport_sim.drills.unwrapped.client import KEY, encoded
-from quorate.transport_sim.drills.unwrapped.machines import ADD, Visits
 from quorate.transport_sim.world.rng import RandomSource
+from tests.transport_sim.drills.unwrapped.client import KEY, encoded
+from tests.transport_sim.drills.unwrapped.machines import ADD, Visits
 
 from .damage import check_equal, refusal
 

@@ -11,7 +11,7 @@ from typing import cast
 from quorate.actors.log import MUTED
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.raft.changes import Change
-from quorate.raft.errors import InvalidConfig, StateDiffers
+from quorate.raft.errors import StateDiffers
 from quorate.transport_sim.checks.machine_conditions import check_final_states
 from quorate.transport_sim.faults.blows import Blows, prolong
 from quorate.transport_sim.faults.kinds import KINDS
@@ -45,19 +45,6 @@ class AbandonedError(Exception):
     """A workload has left the service in a state from which no member is meant to recover, so the run ends."""
 
 
-def checked_workloads(workloads: object) -> tuple[type[Workload], ...]:
-    """Validate the `workloads` argument of a `Simulation`.
-
-    Raises:
-        InvalidConfig: it is not a list of different workloads.
-    """
-    if isinstance(workloads, list | tuple):
-        classes = {each for each in workloads if isinstance(each, type) and issubclass(each, Workload)}
-        if len(classes) == len(workloads):
-            return tuple(workloads)
-    raise InvalidConfig("workloads", workloads, "a list of subclasses of `Workload`, each at most once")
-
-
 def draw_plan(
     rng: RandomSource, members: int, workloads: Sequence[type[Workload]], kinds: Collection[str] = KINDS
 ) -> Plan:
@@ -71,7 +58,7 @@ def draw_plan(
 class Service(Environment, ExitStack):
     """The hosts, their workers and the workloads. Time may pass only inside its `with` block.
 
-    `Simulation` calls `play`. A test may instead script the sites itself, under the same checks.
+    `ServiceRun` calls `play`. A test may instead script the sites itself, under the same checks.
 
     Attributes:
         sites: the hosts, by id.
