@@ -137,12 +137,6 @@ FURTHER_VARIANTS = {
     "packaging/test_wheel_and_sdist.py": r"(simulation_runs|beside_own_modules|finds_the_plugin).*\[(sdist|git)\]",
     "transport_sim/test_scenarios_progress.py": r"(one_faulty_member|slow_disks_delay).*\[5-",
     "transport_sim/test_simulation.py": r"any_number_of_nodes.*\[[5-8]\]",
-    "upgrade/test_membership.py": r"\[n1 and n3\]",
-    "upgrade/test_moving.py": r"\[two upgraded\]",
-    "upgrade/test_side_store.py": r"\[(released-without|previous-with snapshots)\]",
-    "upgrade/test_store.py": r"\[(released-snapshots|previous-log only)\]",
-    "upgrade/test_typed.py": r"no_command_is_lost.*-without\]|directories_open.*-with snapshots\]",
-    "upgrade/test_who_is_who.py": r"\[(n3|n1 and n3)\]",
 }
 
 # By the beginning of a test's id. The test's own folder is an input too.

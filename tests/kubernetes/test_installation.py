@@ -10,7 +10,7 @@ from tests.kubernetes import previous
 from tests.kubernetes.cluster import REPOSITORY
 from tests.kubernetes.release import CHART, NAME, WAIT, Release, members
 from tests.kubernetes.waiting import eventually
-from tests.upgrade.programs import PREVIOUS_LEVEL
+from tests.upgrade.releases import PREVIOUS_LEVEL
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from tests.support.daemons import CLEAN_ENV
 from tests.support.waiting import until
-from tests.upgrade.programs import TODAYS
+from tests.upgrade.releases import TODAYS
 
 ADD = "member.calls.add(timeout=60)"
 TALLY = """

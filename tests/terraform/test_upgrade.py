@@ -10,7 +10,7 @@ import pytest
 from tests.terraform.aws import Aws
 from tests.terraform.cluster import Cluster
 from tests.terraform.tools import program
-from tests.upgrade.programs import PREVIOUS, released
+from tests.upgrade.releases import PREVIOUS, released
 
 # Every variable of that release.
 VARIABLES = """

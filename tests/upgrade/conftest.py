@@ -1,50 +1,28 @@
 import json
-from pathlib import Path
 
 import pytest
 
 from tests.support.socket_fixtures import closing, nothing_left_behind
-from tests.upgrade import programs
+from tests.upgrade.releases import V0_1_EARLY, released
 
 __all__ = ["closing", "nothing_left_behind"]
 
 PEERS = ("n1", "n2", "n3", "n4", "n5")
-MAKE_KEYS = Path(__file__).with_name("keys.py")
 ROLES = {**dict.fromkeys(PEERS, "peer"), "ann": "client", "root": "admin"}
 
 
-@pytest.fixture(scope="session")
-def released():
-    """The first release, 229e916."""
-    return programs.released(programs.FIRST)
-
-
-@pytest.fixture(scope="session")
-def previous():
-    """The second release, e54d83b."""
-    return programs.released(programs.PREVIOUS)
-
-
-@pytest.fixture(
-    scope="session", params=[programs.PREVIOUS, programs.THIRD, programs.FOURTH], ids=lambda commit: commit[:7]
-)
-def typed_release(request):
-    """Each release that has typed machines."""
-    return programs.released(request.param)
-
-
 class Keys:
-    """Files of keys and the list `allowed`, as the released program wrote them.
+    """Files of keys and the list `allowed`, as the first release wrote them.
 
     Attributes:
         folder: where they are, by name.
         public: the public keys, by name.
     """
 
-    def __init__(self, folder, released):
+    def __init__(self, folder):
         self.folder = folder
-        told = released.run_file(MAKE_KEYS, folder, *(f"{name}={role}" for name, role in ROLES.items()))
-        self.public = json.loads(told.splitlines()[-1])
+        printed = released(V0_1_EARLY).run_file("keys.py", folder, *(f"{name}={role}" for name, role in ROLES.items()))
+        self.public = json.loads(printed.splitlines()[-1])
 
     def of_member(self, id):
         """What a daemon with these keys is told."""
@@ -57,6 +35,6 @@ class Keys:
 
 
 @pytest.fixture(scope="session")
-def keys(tmp_path_factory, released):
-    # With a "_": the released program takes a path of exactly 40 characters for a key if each may be in one.
-    return Keys(tmp_path_factory.mktemp("keys_of_all"), released)
+def keys(tmp_path_factory):
+    # With a "_": that release takes a path of exactly 40 characters for a key if each may be in one.
+    return Keys(tmp_path_factory.mktemp("keys_of_all"))

@@ -1,63 +1,19 @@
-"""A mesh upgrades board by board, and a server on an older release copes with a board that it cannot reach."""
-
-import re
-import subprocess
+"""A mesh of boards upgrades from each release, board by board."""
 
 import pytest
 
-from tests.micro.mixed_cluster import Board, Writer, addresses, create, mesh_of_three, servers
+from tests.micro.mixed_cluster import mesh_of_three
 from tests.support.boards import interpreter  # noqa: F401
-from tests.support.daemons import CHECKOUT, Daemon, free_ports, quorate, ready
-from tests.support.operated import QUICK
-from tests.support.waiting import T, until
-from tests.upgrade.programs import PREVIOUS, THIRD
+from tests.support.daemons import CHECKOUT
+from tests.support.waiting import until
+from tests.upgrade.releases import V0_1, V0_2, V0_3, V0_4, extract
 
-
-def test_previous_release_skips_a_board_and_reports_it(released, interpreter, tmp_path, closing):  # noqa: F811
-    ports = free_ports(9)
-    board_address = f"127.0.0.1:{ports[8]}"
-    create(tmp_path / "mesh", f"b={board_address}", "--witness", "b", *addresses(ports))
-    peers = f"n1=127.0.0.1:{ports[0]},n2=127.0.0.1:{ports[4]},b=udp://{board_address}"
-    daemons = servers(tmp_path, ports, peers, "--witnesses", "b", "--feature-level", "1")
-    old, new = [closing(daemon).start() for daemon in daemons]
-    closing(Board(tmp_path / "mesh" / "b", interpreter)).start()
-    ready(old, new)
-    writer = closing(Writer([old, new]))
-    writer.write()
-
-    # Boards come with the new program, so nobody can add one while an older program may lead.
-    asked = ("--address", "udp://127.0.0.1:1", "--incarnation", "1", "--endpoints", new.client_address)
-    refused = quorate("member", "add", "c", "--witness", *asked, "--timeout", T, stderr=subprocess.PIPE)
-    assert re.search("older (releases|programs) cannot reach", refused.communicate()[1])  # either may be the leader
-
-    # One server goes back.
-    assert old.stop() == 0
-    writer.write()
-    old = closing(Daemon("n1", tmp_path, ports[:3], "", QUICK)).start(**released.launch)
-    until(lambda: old.is_ready or not old.runs, "ready")
-    writer.write()
-    until(lambda: "b cannot be reached there" in old.logged, "does it say so")
-
-    # With the board the new program goes on alone, and the old one waits for it.
-    old.kill()
-    writer.write()
-    old.start(**released.launch)
-    until(lambda: old.is_ready)
-    assert writer.missing() == []
+EXTENDED = pytest.mark.extended
 
 
 def modules_of(commit, folder):
-    """Fill a folder with what a release installs on a board."""
-    archive = subprocess.run(
-        ["git", "-C", CHECKOUT, "archive", commit, "micro", "raft"], capture_output=True, check=True
-    )
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    return folder
-
-
-@pytest.fixture(scope="module")
-def previous_modules(tmp_path_factory):
-    return modules_of(PREVIOUS, tmp_path_factory.mktemp("previous"))
+    """Return a folder with what a release installs on a board."""
+    return extract(commit, folder / "release", "micro", "raft")
 
 
 def eventually(board, line, answer):
@@ -65,12 +21,14 @@ def eventually(board, line, answer):
     until(lambda: board.ask(line) == answer, f"{line} is {answer}")
 
 
-@pytest.mark.parametrize("has_snapshot", [False, True], ids=["log", "snapshot"])
+@EXTENDED
 @pytest.mark.contract("B2")
-def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter, has_snapshot, tmp_path, closing):  # noqa: F811
-    boards = mesh_of_three(tmp_path, interpreter, map_bytes=200)
+@pytest.mark.parametrize("has_snapshot", [False, True], ids=["log", "snapshot"])
+def test_mesh_of_0_1_upgrades_under_writes_and_gains_typed_values(has_snapshot, interpreter, tmp_path, closing):  # noqa: F811
+    modules = modules_of(V0_1, tmp_path)
+    boards = mesh_of_three(tmp_path / "mesh", interpreter, map_bytes=200)
     for board in boards:
-        closing(board.start(previous_modules))
+        closing(board.start(modules))
     stored = {}
 
     def write(board, key, value):
@@ -105,23 +63,37 @@ def test_mesh_upgrades_board_by_board_under_writes(previous_modules, interpreter
         eventually(board, "status()['map_bytes'], status()['problem']", "(1000, None)")
 
 
-@pytest.mark.contract("M10")
-@pytest.mark.parametrize("new", [0, 2], ids=["old mesh", "new mesh with an old board"])
-def test_boards_of_30ecb34_upgrade_and_roll_back(new, interpreter, tmp_path, tmp_path_factory, closing):  # noqa: F811
-    modules = modules_of(THIRD, tmp_path_factory.mktemp("third"))
-    boards = mesh_of_three(tmp_path, interpreter)
+@pytest.mark.contract("B2", "M10")
+@pytest.mark.parametrize(
+    ("commit", "new_boards"),
+    [
+        (V0_4, 0),
+        *(pytest.param(commit, 0, marks=EXTENDED) for commit in (V0_2, V0_3)),
+        *(pytest.param(commit, 2, marks=EXTENDED) for commit in (V0_2, V0_3, V0_4)),
+    ],
+)
+def test_mesh_upgrades_under_writes_and_rolls_back(commit, new_boards, interpreter, tmp_path, closing):  # noqa: F811
+    modules = modules_of(commit, tmp_path)
+    boards = mesh_of_three(tmp_path / "mesh", interpreter)
+    stored = {}
+
+    def write(board, key, value):
+        eventually(board, f"await put({key!r}, {value!r})", "None")
+        stored[key] = value
+
     for number, board in enumerate(boards):
         if number == 2:  # the first two have bootstrapped the mesh
-            eventually(boards[0], "await put('setpoint', 21.5)", "None")
-        closing(board.start(CHECKOUT if number < new else modules))
+            write(boards[0], "setpoint", 21.5)
+        closing(board.start(CHECKOUT if number < new_boards else modules))
     eventually(boards[2], "await get('setpoint')", "21.5")
 
-    for number, board in enumerate(boards):
-        board.kill()
-        eventually(board.start(), f"await put('up', {number})", "None")
-    for board in boards:
-        eventually(board, "await get('setpoint')", "21.5")
-        eventually(board, "await get('up')", "2")
-
-    boards[0].kill()
-    eventually(boards[0].start(modules), "await get('up')", "2")
+    # Each write while a board is down needs the two others, whichever versions they run.
+    for step, installed in (("upgrade", CHECKOUT), ("rollback", modules)):
+        for number, board in enumerate(boards):
+            board.kill()
+            write(boards[number - 1], f"{step} {number}", number)
+            board.start(installed)
+            write(board, "last", f"{step} {number}")
+        for board in boards:
+            eventually(board, "await get()", repr(sorted(stored)))
+            eventually(board, "[local.get(key) for key in local.get()]", repr([stored[key] for key in sorted(stored)]))

@@ -5,7 +5,7 @@ import pytest
 from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemons import Daemon, free_ports
 from tests.support.waiting import until
-from tests.upgrade import programs
+from tests.upgrade.releases import LEVELS, TODAYS, V0_1, V0_2, released
 
 BANK = """
 import sys
@@ -30,9 +30,9 @@ if __name__ == "__main__":
 UNSAVEABLE = BANK.replace("size: int", "size: int\n    def __post_init__(self): self.twice = 2 * self.size")
 SKIPPED = ("a call of deposit that its class cannot run", ("--accept-changes", "skipped"))
 CASES = {
-    "command": (programs.THIRD, BANK, BANK.replace("deposit", "pay_in"), *SKIPPED),
-    "argument": (programs.THIRD, BANK, BANK.replace("amount", "cents"), *SKIPPED),
-    "attribute": (programs.PREVIOUS, UNSAVEABLE, UNSAVEABLE, "the state cannot be saved", ()),
+    "command": (V0_2, BANK, BANK.replace("deposit", "pay_in"), *SKIPPED),
+    "argument": (V0_2, BANK, BANK.replace("amount", "cents"), *SKIPPED),
+    "attribute": (V0_1, UNSAVEABLE, UNSAVEABLE, "the state cannot be saved", ()),
 }
 
 
@@ -40,7 +40,7 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_level_rises_only_after_the_remedy(case, tmp_path, closing):
     commit, before, after, error, remedy = CASES[case]
-    release, ports = programs.released(commit), free_ports(3)
+    release, ports = released(commit), free_ports(3)
 
     def start(program, module, source, *options):
         (tmp_path / f"{module}.py").write_text(source, encoding="utf-8")
@@ -54,11 +54,11 @@ def test_level_rises_only_after_the_remedy(case, tmp_path, closing):
     assert member.stop() == 0
     snapshots = sorted(tmp_path.rglob("*.snap"))
 
-    member = start(programs.TODAYS, "after", after)
+    member = start(TODAYS, "after", after)
     until(lambda: error in member.logged, "is it reported")
-    assert member.status["feature_level"] == programs.LEVELS[commit]
+    assert member.status["feature_level"] == LEVELS[commit]
     assert member.stop() == 0
     assert sorted(tmp_path.rglob("*.snap")) == snapshots
 
-    member = start(programs.TODAYS, "remedied", after if remedy else BANK, *remedy)
+    member = start(TODAYS, "remedied", after if remedy else BANK, *remedy)
     until(lambda: member.status["feature_level"] == FEATURE_LEVEL, "the level")

@@ -11,14 +11,17 @@ from quorate.system.files import try_lock
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, quorate
 from tests.support.waiting import until
 
-FIRST = "229e916ab4f95871a5f853692a78b9f8b9e3dce2"
-PREVIOUS = "e54d83baa9ac4c1a5c87d1ea70e27261b4b25d1c"
-THIRD = "30ecb349311fee3de0a946494b3ab9c4f436858e"
-FOURTH = "e9f8ea8965a83543f90ce258f12b18c089e475c1"
-LEVEL = 1
-"""The highest feature level that the first release supports."""
-PREVIOUS_LEVEL = 4
-LEVELS = {FIRST: LEVEL, PREVIOUS: PREVIOUS_LEVEL, THIRD: 5, FOURTH: 6}
+# By commit. Both of the first two call themselves 0.1.0.
+V0_1_EARLY, V0_1, V0_2, V0_3, V0_4 = "229e916", "e54d83b", "30ecb34", "e9f8ea89", "97b98d1c"
+LEVELS = {V0_1_EARLY: 1, V0_1: 4, V0_2: 5, V0_3: 6, V0_4: 7}
+"""The highest feature level of each release."""
+
+PREVIOUS = V0_4
+"""The only release with which this version shares a running cluster."""
+PREVIOUS_LEVEL = LEVELS[PREVIOUS]
+
+PROGRAMS = Path(__file__).with_name("programs")
+"""What the tests run under the releases. It is on each one's path, and may use that release's import names."""
 
 INSTALL_S = 300.0
 PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
@@ -49,8 +52,8 @@ class Program(NamedTuple):
         return _told(quorate(*arguments, **self.launch, **PIPES), f"{self.name}: {arguments}")
 
     def start_file(self, file, *arguments, **settings):
-        """Starts a file of Python in its environment; the folder of the file is not on the path."""
-        command = [self.python, "-P", file, *arguments]
+        """Start a file of Python in its environment. A relative path is one in `PROGRAMS`."""
+        command = [self.python, "-P", PROGRAMS / file, *arguments]
         return subprocess.Popen(
             [*map(str, command)], env={**CLEAN_ENV, "PYTHONPATH": self.modules}, text=True, **settings
         )
@@ -60,7 +63,7 @@ class Program(NamedTuple):
         return _told(self.start_file(file, *arguments, **PIPES), f"{self.name}: {file}")
 
 
-TODAYS = Program("today's program", sys.executable, str(CHECKOUT), CHECKOUT)
+TODAYS = Program("this version", sys.executable, f"{CHECKOUT}{os.pathsep}{PROGRAMS}", CHECKOUT)
 
 
 def _told(process, what):
@@ -70,7 +73,7 @@ def _told(process, what):
     return out
 
 
-def released(commit=FIRST):
+def released(commit):
     """Return a release, installed from its commit into an environment of its own; once for each clone."""
     folder = CHECKOUT / ".venv" / f"released-{commit}-{sys.implementation.cache_tag}"
     python, complete = folder / "environment" / "bin" / "python", folder / "complete"
@@ -81,20 +84,23 @@ def released(commit=FIRST):
             shutil.rmtree(folder, ignore_errors=True)
             _install(commit, folder, python)
             complete.touch()
-    return Program(f"release {commit[:7]}", str(python), "", folder)
+    return Program(f"release {commit}", str(python), str(PROGRAMS), folder)
+
+
+def extract(commit, folder, *paths):
+    """Fill a folder with a release's files, or with those under some paths. Return the folder."""
+    archive = subprocess.run(["git", "-C", CHECKOUT, "archive", commit, *paths], capture_output=True)
+    assert archive.returncode == 0, (
+        f"The release {commit} is not in this clone. "
+        f"`git fetch --unshallow` brings the whole history. ({archive.stderr.decode().strip()})"
+    )
+    folder.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return folder
 
 
 def _install(commit, folder, python):
-    git = ["git", "-C", CHECKOUT]
-    there = subprocess.run([*git, "cat-file", "-e", f"{commit}^{{commit}}"], capture_output=True, text=True)
-    assert there.returncode == 0, (
-        f"The release {commit} is not in this clone. "
-        f"`git fetch --unshallow` brings the whole history. ({there.stderr.strip()})"
-    )
-    sources, archive = folder / "sources", folder / "sources.tar"
-    sources.mkdir(parents=True)
-    _done(*git, "archive", "--output", archive, commit)
-    _done("tar", "-xf", archive, "-C", sources)
+    sources = extract(commit, folder / "sources")
     _done(sys.executable, "-m", "venv", "--without-pip", folder / "environment")
     # A build environment and bytecode for modules that nobody imports would nearly double the time.
     pip = (sys.executable, "-m", "pip", "--quiet")
