@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 SOURCES := raft micro actors transport_zmq transport_sim quorate bench docs examples tests
 
 .DEFAULT_GOAL := help
-.PHONY: help demo boards test test-affected test-system test-wine test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
+.PHONY: help demo boards test test-system test-long test-extended versions record nightly bench-memory lint types architecture docs clean build/installed
 
 help: ## Show what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -22,27 +22,19 @@ boards: | $(BIN)/python ## Compile what MicroPython boards need into build/board
 	@rm -rf '$(BOARDS)' && $(BIN)/python -m micro.build '$(BOARDS)'
 
 # Some machines tell Python to keep no bytecode; then each of the many processes that tests start compiles all anew.
-test test-affected test-system test-wine test-long test-extended record nightly: export PYTHONDONTWRITEBYTECODE =
+test test-system test-long test-extended record nightly: export PYTHONDONTWRITEBYTECODE =
 
 # ARGS goes to pytest: make test ARGS=--random-order
-test: $(VENV)/.test ## Run the fast tests, in a few minutes; they need nothing but Python
+test: $(VENV)/.test ## Run the fast tests; they need nothing but Python
 	$(BIN)/python -m pytest --durations 20 --tier fast -n auto --dist worksteal $(ARGS)
 
-TIERS ?= fast system
-
-test-affected: $(VENV)/.test ## Run the tests that your changes can affect (BASE=HEAD, TIERS=fast for fewer)
-	$(BIN)/python -m tests.affected --base '$(BASE)' --tiers $(TIERS) -- -n auto --dist worksteal $(ARGS)
-
 test-system: $(VENV)/.test ## Test daemons, sockets, boards, docs and packaging
-	$(BIN)/python -m pytest --durations 20 --tier system -n auto --dist worksteal $(ARGS)
+	$(BIN)/python -m pytest --durations 20 --tier system -n 4 --dist worksteal $(ARGS)
 
-test-wine: $(VENV)/.test ## Test the wheel on Python for Windows, under Wine
-	$(BIN)/python -m pytest --durations 20 --tier wine -n 3 --dist loadgroup --no-loadscope-reorder -o testpaths=tests/windows $(ARGS)
-
-test-long: $(VENV)/.test ## Run seed sweeps, planted bugs, faults on real daemons, upgrades, Kubernetes and Terraform
+test-long: $(VENV)/.test ## Run a short form of each real thing: seeds, faults, the chart, Terraform, upgrades
 	$(BIN)/python -m pytest --durations 20 --tier long -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
-test-extended: $(VENV)/.test ## Run what CI has no time for: more seeds, benchmarks and the longest scenarios
+test-extended: $(VENV)/.test ## Run the tests that CI leaves to the night (ARGS=tests/windows for a part)
 	$(BIN)/python -m pytest --durations 20 --tier extended -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
 versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and of all libraries

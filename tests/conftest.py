@@ -15,7 +15,7 @@ __all__ = ["any_micropython", "micropython", "namespace"]
 
 board_code.install()
 
-pytest_plugins = ["tests.tiers"]
+pytest_plugins = ["tests.platforms", "tests.tiers"]
 pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.socket_fixtures")
 
 # A slow machine is no bug: properties fail for what they find, never for how long they took.

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.recent import ROOT
+from tests.support.daemons import CHECKOUT
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.system
@@ -28,7 +28,7 @@ def test_typo_is_a_usage_error(tmp_path, command, message):
 
     ran = subprocess.run(
         [sys.executable, "-m", f"tests.{module}", *arguments],
-        cwd=ROOT,
+        cwd=CHECKOUT,
         capture_output=True,
         text=True,
         timeout=T,

@@ -9,7 +9,7 @@ import re
 import pytest
 
 from tests.macos.names import linux_only
-from tests.tiers import FAST, PATHS, TESTS, listed_path
+from tests.tiers import FAST, TESTS, listed_tier
 
 pytestmark = pytest.mark.contract("W5")
 
@@ -30,7 +30,7 @@ IMPORT = re.compile(r"from tests\.([\w.]+) import ([\w, ]*)")
 def fast_sources():
     """Return the text of each file that the fast tier may run."""
     roots = [*TESTS.rglob("test_*.py"), *TESTS.rglob("conftest.py")]
-    pending = [file for file in roots if PATHS.get(listed_path(file), FAST) == FAST]
+    pending = [file for file in roots if listed_tier(file) == FAST]
     sources = {}
     while pending:
         file = pending.pop()

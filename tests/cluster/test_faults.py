@@ -109,8 +109,15 @@ class Writer:
 
 
 @pytest.mark.contract("S1", "S4", "S5")
-@pytest.mark.parametrize("config", [None, OFTEN], ids=["usual snapshots", "many snapshots"])
-@pytest.mark.parametrize("nodes", [3, 5])
+@pytest.mark.parametrize(
+    ("nodes", "config"),
+    [
+        pytest.param(3, OFTEN, id="3-many snapshots"),
+        pytest.param(5, None, id="5-usual snapshots"),
+        pytest.param(3, None, id="3-usual snapshots", marks=pytest.mark.extended),
+        pytest.param(5, OFTEN, id="5-many snapshots", marks=pytest.mark.extended),
+    ],
+)
 @pytest.mark.long
 def test_no_acknowledged_write_is_lost_under_faults(nodes, config, monkeypatch):
     leaders = {}  # by term

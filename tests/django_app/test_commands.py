@@ -22,7 +22,14 @@ COMMANDS = """
 
 
 @pytest.mark.posix  # gunicorn
-@pytest.mark.parametrize("situation", ["no settings", "peers down", "dev mode"])
+@pytest.mark.parametrize(
+    "situation",
+    [
+        "no settings",
+        pytest.param("peers down", marks=pytest.mark.extended),
+        pytest.param("dev mode", marks=pytest.mark.extended),
+    ],
+)
 def test_commands_need_no_cluster(project, situation):
     add_shop(project)
     project.configure(f"DEBUG = {situation == 'dev mode'}")

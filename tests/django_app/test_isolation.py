@@ -112,7 +112,14 @@ def assert_left_nothing(project):
     assert not list(project.temporary.glob("quorate*"))
 
 
-@pytest.mark.parametrize("start", ["serial", pytest.param("fork", marks=pytest.mark.posix), "spawn"])
+@pytest.mark.parametrize(
+    "start",
+    [
+        pytest.param("serial", marks=pytest.mark.extended),
+        pytest.param("fork", marks=pytest.mark.posix),
+        pytest.param("spawn", marks=pytest.mark.extended),
+    ],
+)
 def test_manage_py_test_ignores_production(project, start):
     project.append("shop/admin.py", SELL)  # a call while Django is being set up
     options = [] if start == "serial" else ["--parallel", "2", "--testrunner", "runner.Runner"]
@@ -124,7 +131,7 @@ def test_manage_py_test_ignores_production(project, start):
     assert_left_nothing(project)
 
 
-@pytest.mark.parametrize("workers", ["0", "2"])
+@pytest.mark.parametrize("workers", ["0", pytest.param("2", marks=pytest.mark.extended)])
 def test_pytest_django_ignores_production(project, workers):
     project.append("shop/tests.py", FUNCTIONS)
 

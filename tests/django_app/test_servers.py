@@ -66,7 +66,10 @@ def shop(project):
     add_shop(project)
 
 
-@pytest.mark.parametrize("name", SERVERS)
+# CI starts each server in one way.
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.extended) if ", " in name else name for name in SERVERS]
+)
 def test_server_runs_a_job_before_any_request_and_finishes_it_on_sigterm(project, name):
     project.append("shop/models.py", SLOW_JOB)
     project.configure("DEBUG = False")
@@ -151,7 +154,16 @@ def test_liveness_fails_with_the_disk(project):
     until(lambda: server.get("/quorate/livez").status_code == 503)
 
 
-@pytest.mark.parametrize("name", ["gunicorn", "gunicorn, no preload", "uwsgi", "uvicorn", "daphne", "granian"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "gunicorn",
+        *(
+            pytest.param(name, marks=pytest.mark.extended)
+            for name in ("gunicorn, no preload", "uwsgi", "uvicorn", "daphne", "granian")
+        ),
+    ],
+)
 def test_production_server_without_settings_does_not_start(project, name):
     project.configure("DEBUG = False")
     server = project.start(SERVERS[name])

@@ -38,7 +38,6 @@ def test_no_login_or_task_is_lost_and_the_rate_limit_holds(in_namespaces, tmp_pa
         print(f" {ran.stdout.strip()} ", end="")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("promise", PLANTED)
 def test_state_in_each_process_is_noticed(in_namespaces, tmp_path, promise):
     ran = run_shop(in_namespaces, tmp_path, json.dumps(PLANTED[promise]))

@@ -31,7 +31,7 @@ def run_example(route, free_kb, puts=100):
         assert mesh.stack_peak_bytes() < MAX_STACK_BYTES
 
 
-@pytest.mark.parametrize("puts", [100, pytest.param(1000, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("puts", [100, 1000])
 @pytest.mark.parametrize(("route", "free_kb"), [("mpy", 190), ("frozen", 100)])
 def test_example_runs_without_memory_errors(route, free_kb, puts):
     run_example(route, free_kb, puts)

@@ -12,8 +12,6 @@ from tests.kubernetes.release import NAME, Release
 from tests.kubernetes.waiting import eventually
 from tests.support.daemons import CHECKOUT
 
-pytestmark = pytest.mark.extended
-
 EXAMPLES = CHECKOUT / "examples"
 PEER_PORT = 7101
 NEVER = "0 0 30 2 *"

@@ -73,7 +73,7 @@ def tickets(namespace, app_tag):
 
 
 @pytest.mark.contract("M22", "M23")
-@pytest.mark.parametrize(("restarts", "replicas"), [(1, 4), pytest.param(10, 7, marks=pytest.mark.extended)])
+@pytest.mark.parametrize(("restarts", "replicas"), [(1, 4), (10, 7)])
 def test_rollouts_a_drain_and_scaling_fail_no_request(tickets, restarts, replicas):
     with tickets.under_load(writers=2):
         for _ in range(restarts):
@@ -94,7 +94,6 @@ def test_rollouts_a_drain_and_scaling_fail_no_request(tickets, restarts, replica
     print(len(tickets.sold), "requests")
 
 
-@pytest.mark.extended
 def test_state_is_lost_when_all_replicas_stop_and_a_backup_restores_it(tickets):
     def replace_all():
         tickets.change("scale", "--replicas=0")

@@ -81,7 +81,6 @@ def test_first_replica_replaces_its_volume_without_failed_requests(flags):
     flags.check(3)
 
 
-@pytest.mark.extended
 @pytest.mark.contract("M18")
 def test_scales_up_down_and_up_again_and_restarts_without_failed_requests(flags):
     with flags.under_load():
@@ -109,7 +108,6 @@ def test_scales_up_down_and_up_again_and_restarts_without_failed_requests(flags)
     flags.check(5)
 
 
-@pytest.mark.extended
 def test_restores_a_backup_in_place_and_in_a_new_namespace(flags, request, new_namespace, app_tag):
     flags.follow("Scale up")
     flags.follow("Back up")
@@ -134,7 +132,6 @@ def test_restores_a_backup_in_place_and_in_a_new_namespace(flags, request, new_n
     moved.check(3)
 
 
-@pytest.mark.extended
 @pytest.mark.contract("M18")
 def test_recovers_from_a_lost_majority(flags):
     with flags.replacing(2):

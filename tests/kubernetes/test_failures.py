@@ -1,4 +1,4 @@
-"""Mistakes and disasters. CI has no time for them: `make test-extended` runs them."""
+"""Mistakes and disasters."""
 
 import os
 
@@ -7,8 +7,6 @@ import pytest
 from tests.kubernetes.cluster import RUNNING
 from tests.kubernetes.release import MEMBERS, NAME, SMALL, members
 from tests.kubernetes.waiting import eventually
-
-pytestmark = pytest.mark.extended
 
 # As in docs/kubernetes.md.
 RECOVER = (

@@ -72,6 +72,7 @@ def test_custom_state_machine_runs_and_passes_helm_test(running):
         assert add(running, member=2) == count + 1
 
 
+@pytest.mark.extended
 def test_misspelt_setting_is_rejected_and_a_pod_still_restarts(running):
     before = running.containers()
     with running.under_load():
@@ -85,6 +86,7 @@ def test_misspelt_setting_is_rejected_and_a_pod_still_restarts(running):
         running.restart(1)
 
 
+@pytest.mark.extended
 def test_token_is_revoked_and_secret_rotated_without_restarts(running):
     before = running.containers()
     old = running.namespace.secret(f"{NAME}-secret")["secret"].strip()
@@ -153,6 +155,7 @@ def test_status_is_healthy_after_scaling_to_five_and_back(running):
     assert before.items() <= running.containers().items()
 
 
+@pytest.mark.extended
 def test_backup_with_member_0_cut_off_restores_every_acknowledged_write(running, bucket, namespace, tag):
     url, folder = bucket
     cut_off = running.namespace.cluster.cut_off

@@ -48,7 +48,7 @@ def survived_cuts(file_of_acts, variant, stride):
 
 
 @pytest.mark.contract("D5")
-@pytest.mark.long
+@pytest.mark.extended
 def test_power_loss_at_any_flash_write_loses_no_data(micropython, file_of_acts):
     done = run_unchecked(micropython, "power_cuts", file_of_acts)
 

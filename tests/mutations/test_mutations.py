@@ -4,7 +4,6 @@ import pytest
 
 from tests.mutations.mutations import MUTATIONS
 from tests.mutations.run import recorded_test, remembered, search
-from tests.recent import has_changed
 
 RECORDS = remembered()
 
@@ -13,14 +12,12 @@ def case(mutation):
     test, _ = recorded_test(mutation)
     marks = []
     if mutation.test or test:
-        catcher = (test or mutation.test).partition("::")[0]
         is_recorded = bool(test)
     else:
-        catcher = "transport_sim/"
         is_recorded = mutation.name in RECORDS
         # A worker runs each seed once without a bug, so the bugs that share a seed share a worker.
-        marks += [pytest.mark.background, pytest.mark.xdist_group(f"seed {RECORDS.get(mutation.name)}")]
-    if is_recorded and not has_changed([catcher, *(file for file, _, _ in mutation.edits)]):
+        marks += [pytest.mark.xdist_group(f"seed {RECORDS.get(mutation.name)}")]
+    if is_recorded:
         marks.append(pytest.mark.extended)
     return pytest.param(mutation, id=mutation.name, marks=marks)
 

@@ -17,8 +17,8 @@ from quorate.system.files import try_lock
 from quorate.transport_sim.whole_file import replacing
 from tests.nightly.night import Night
 from tests.nightly.steps import steps
-from tests.recent import ROOT
 from tests.support.arguments import at_least
+from tests.support.daemons import CHECKOUT
 
 SEEDS = 5000
 SEEDS_FILE = "seeds.json"
@@ -92,4 +92,4 @@ def main(folder, steps):
 
 
 if __name__ == "__main__":
-    sys.exit(main(ROOT / "build" / "nightly", steps))
+    sys.exit(main(CHECKOUT / "build" / "nightly", steps))

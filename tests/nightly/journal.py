@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.recent import ROOT
+from tests.support.daemons import CHECKOUT
 
 PASSED = "passed"
 FAILED = "failed"
@@ -24,7 +24,8 @@ class Record(NamedTuple):
 
 def current_commit():
     command = ["git", "describe", "--always", "--dirty", "--exclude=*"]
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip() or "unknown"
+    ran = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False)
+    return ran.stdout.strip() or "unknown"
 
 
 class Journal:

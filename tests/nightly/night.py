@@ -9,7 +9,7 @@ import time
 from contextlib import suppress
 
 from tests.nightly.journal import FAILED, PASSED, Journal, current_commit
-from tests.recent import ROOT
+from tests.support.daemons import CHECKOUT
 
 UNFINISHED = "unfinished"
 TIMEOUT_FACTOR = 4  # times a step's estimate
@@ -18,7 +18,7 @@ CLEANUP_S = 60
 MAX_LISTED = 20
 
 # As in CI, a test whose program is missing fails instead of being skipped.
-REQUIRED = re.findall(r"QUORATE_REQUIRE_\w+=1", (ROOT / ".ci/run").read_text())
+REQUIRED = re.findall(r"QUORATE_REQUIRE_\w+=1", (CHECKOUT / ".ci/run").read_text())
 
 
 class Night:
@@ -100,7 +100,7 @@ def _remarks(records):
 def _call(command, log, timeout_s, locks=()):
     """Run a command; return what went wrong, or None. It shares our process group, so Ctrl-C reaches it too."""
     print(f"$ {shlex.join(command)}", file=log, flush=True)
-    process = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=locks)
+    process = subprocess.Popen(command, cwd=CHECKOUT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, pass_fds=locks)
     try:
         code = process.wait(timeout_s)
     except subprocess.TimeoutExpired:

@@ -5,7 +5,7 @@ import random
 import shlex
 from typing import NamedTuple
 
-from tests.recent import NO_CHANGES, ROOT
+from tests.support.daemons import CHECKOUT
 
 PYTEST = "pytest -p tests.nightly.plugin"
 ONE_ELECTION = "--max-terms 1 --max-timeouts 1 --max-heartbeats 0 --max-crashes 0 --max-duplicates 0"
@@ -46,9 +46,9 @@ def steps(seed, count):
             "extended",
             120,
             f"{PYTEST} --tier extended -n 4 --dist loadgroup --no-loadscope-reorder --durations 20",
-            f"{faults} QUORATE_BASE={NO_CHANGES}",
+            faults,
             resumes=True,
-            fetches=tuple(sorted(str(script.relative_to(ROOT)) for script in ROOT.glob("tests/*/fetch"))),
+            fetches=tuple(sorted(str(script.relative_to(CHECKOUT)) for script in CHECKOUT.glob("tests/*/fetch"))),
         ),
         Step(
             "faults", 13, f"{PYTEST} tests/faults/test_faults.py", faults, resumes=True, fetches=("tests/faults/fetch",)
@@ -86,7 +86,7 @@ def _exploration(name, bounds):
 
 def _hunts(seed):
     """Yield steps in which fresh seeds must find a sample of the planted bugs. All of them would take hours."""
-    records = json.loads((ROOT / "tests/mutations/found.json").read_text())
+    records = json.loads((CHECKOUT / "tests/mutations/found.json").read_text())
     bugs = [name for name, found_by in records.items() if isinstance(found_by, int)]
     bugs.sort(key=lambda name: random.Random(f"{seed} {name}").random())  # a new bug does not reshuffle the others
     for number in range(HUNTS):

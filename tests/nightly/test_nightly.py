@@ -13,7 +13,7 @@ from tests.nightly import night
 from tests.nightly.journal import PASSED, Journal, journal_argument
 from tests.nightly.night import Night
 from tests.nightly.steps import Step, steps
-from tests.recent import ROOT
+from tests.support.daemons import CHECKOUT
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.system
@@ -53,7 +53,7 @@ def nightly(tmp_path):
         (tmp_path / "ran").write_text("")
         ran = subprocess.run(
             [sys.executable, tmp_path / "main.py", *arguments],
-            env=os.environ | {"PYTHONPATH": str(ROOT)} | code,
+            env=os.environ | {"PYTHONPATH": str(CHECKOUT)} | code,
             capture_output=True,
             text=True,
             start_new_session=True,
@@ -135,7 +135,7 @@ def test_journal_survives_a_torn_line(tmp_path):
 @pytest.mark.parametrize("step", steps(0, 1), ids=lambda step: step.name)
 def test_step_names_files_and_variables_that_exist(step):
     module, *arguments = shlex.split(step.command)
-    source = "".join((ROOT / path).read_text() for path in arguments if path.startswith("tests/"))
+    source = "".join((CHECKOUT / path).read_text() for path in arguments if path.startswith("tests/"))
 
     assert find_spec(module)
     if source:

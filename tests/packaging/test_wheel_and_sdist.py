@@ -139,18 +139,28 @@ def test_development_files_are_excluded(contents, kind):
     assert {file.parts[0] for file in contents[kind]} & NOT_SHIPPED == set()
 
 
+# CI shows that every kind installs, and runs programs from the wheel alone.
+wheel_in_ci = pytest.mark.parametrize(
+    "quorate",
+    ["wheel", pytest.param("sdist", marks=pytest.mark.extended), pytest.param("git", marks=pytest.mark.extended)],
+    indirect=True,
+)
+
+
 def test_installed_command_prints_help(quorate, tmp_path):
     ran = run_to_success([quorate, "--help"], tmp_path)
 
     assert "Usage" in ran.stdout
 
 
+@wheel_in_ci
 def test_a_simulation_runs(quorate, tmp_path):
     ran = run_to_success([quorate, "sim", "run", "--seed", "1", "--seconds", "2", "--nodes", "3", "--json"], tmp_path)
 
     assert json.loads(ran.stdout)
 
 
+@wheel_in_ci
 def test_pytest_finds_the_plugin(quorate, tmp_path):
     ran = run_to_success([python_of(quorate), "-m", "pytest", "--markers"], tmp_path)
 
@@ -161,6 +171,7 @@ def python_of(quorate):
     return str(Path(quorate).with_name("python"))
 
 
+@wheel_in_ci
 def test_library_and_command_line_work_beside_own_modules_named_like_our_folders(quorate, tmp_path):
     for name in PACKAGES:
         (tmp_path / f"{name}.py").write_text(f"raise SystemExit('Quorate imported {name}')", encoding="utf-8")

@@ -82,6 +82,7 @@ def test_tflint_finds_nothing():
     checked(program("tflint"), "--recursive", f"--chdir={SOURCE}")
 
 
+@pytest.mark.extended
 def test_checkov_finds_nothing():
     checked(program("checkov"), "--config-file", HERE / "checkov.yaml", "--directory", SOURCE)
 

@@ -23,7 +23,6 @@ def situations_of(seeds, jobs=1):
     return {name for name, count in summary.situations.items() if count}
 
 
-@pytest.mark.background
 @pytest.mark.recorded_seed
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "E1", "E2", "E5", "E6", "R1", "R2", "R3", "R9")
 def test_seeds_pass_under_all_faults_and_reach_every_situation():

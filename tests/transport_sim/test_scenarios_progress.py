@@ -55,7 +55,9 @@ def write_on(cluster, every, slowest=0.0):
 @pytest.mark.contract("P1", "P2")
 @pytest.mark.parametrize("victim", ["n1", "n2"], ids=["leader", "follower"])
 @pytest.mark.parametrize("trouble", TROUBLES)
-@pytest.mark.parametrize(("nodes", "witnesses"), [(3, ()), (3, ("n3",)), (5, ("n4", "n5"))])
+@pytest.mark.parametrize(
+    ("nodes", "witnesses"), [(3, ()), (3, ("n3",)), pytest.param(5, ("n4", "n5"), marks=pytest.mark.extended)]
+)
 @pytest.mark.long
 def test_one_faulty_member_does_not_block_progress(nodes, witnesses, trouble, victim):
     with Scenario(nodes, witnesses=witnesses, seed=3, reserve_bytes=2000) as cluster:
@@ -69,7 +71,7 @@ def test_one_faulty_member_does_not_block_progress(nodes, witnesses, trouble, vi
 
 @pytest.mark.contract("P1", "P2")
 @pytest.mark.parametrize("slow", [0.4, 0.9, 1.5, 3, 5])
-@pytest.mark.parametrize("nodes", [1, 3, 5])
+@pytest.mark.parametrize("nodes", [1, 3, pytest.param(5, marks=pytest.mark.extended)])
 @pytest.mark.long
 def test_slow_disks_delay_the_cluster_but_do_not_stop_it(nodes, slow):
     with Scenario(nodes, seed=3) as cluster:

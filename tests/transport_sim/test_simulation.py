@@ -5,7 +5,9 @@ from quorate.transport_sim.faults.fault_profile import CLIMATES, STRUCK
 from quorate.transport_sim.faults.kinds import KINDS, parse_kinds
 
 
-@pytest.mark.parametrize("nodes", range(1, 10))
+@pytest.mark.parametrize(
+    "nodes", [1, 2, 3, 4, *(pytest.param(nodes, marks=pytest.mark.extended) for nodes in range(5, 9)), 9]
+)
 @pytest.mark.long
 def test_any_number_of_nodes_works(nodes):
     result = Simulation(1, nodes=nodes, seconds=3).run()

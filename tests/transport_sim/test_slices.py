@@ -11,7 +11,7 @@ from tests.deploys.rollouts import Releases
 from tests.support.seeds import first_seed, reach_all
 from tests.workloads import simulation
 
-pytestmark = [pytest.mark.contract("N11"), pytest.mark.long, pytest.mark.background]
+pytestmark = [pytest.mark.contract("N11"), pytest.mark.long]
 
 KIND_OF = {"stall": "slow-disk", "change": "membership"}  # decisions that are not named after their kind
 

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.tiers import windows_paths
+from tests.platforms import windows_paths
 
 pytestmark = pytest.mark.contract("W2")
 
@@ -17,7 +17,6 @@ def test_share_passes(wine, installation, part):
     assert_pass(wine, installation, windows_paths("share.txt")[part::PARTS])
 
 
-@pytest.mark.extended
 def test_further_tests_pass(wine, installation):
     assert_pass(wine, installation, windows_paths("further.txt"))
 
