@@ -1,6 +1,5 @@
 """`quorate export` and `quorate import`, against a real node."""
 
-import codecs
 import json
 
 import pytest
@@ -101,11 +100,8 @@ def test_import_reads_files_as_editors_and_shells_save_them(shell, client):
     windows = TEXT.replace("\n", "\r\n")
     for content in (
         TEXT.encode(),
-        TEXT.replace("\n", "\r").encode(),
         windows.encode("utf-8-sig"),
         GOOD.encode("utf-8-sig") + TEXT.encode("utf-8-sig"),
-        codecs.BOM_UTF16_LE + windows.encode("utf-16-le"),
-        codecs.BOM_UTF16_BE + windows.encode("utf-16-be"),
     ):
         shell("import", "-", input=content)
         assert contents(client) == STORED, content
@@ -130,8 +126,9 @@ def test_bad_line_is_rejected_by_number_before_anything_is_written(shell, client
         (b'{"key": "%s", "value": ""}' % (b"k" * (MAX_KEY_BYTES + 1)), "the key is"),
         (b'{"key": "b", "value": "%s"}' % (b"v" * (MAX_VALUE_BYTES + 1)), "the value is"),
         (b'{"key": "caf\xe9", "value": ""}', "not valid UTF-8"),
+        (GOOD.encode("utf-16"), "save the file as UTF-8, not as UTF-16"),
         (GOOD.encode("utf-16-le"), "NUL bytes"),
-        (b" " * (9 << 20), "more than 8,388,608 characters"),
+        (b" " * (9 << 20), "more than 8,388,608 bytes"),
     ):
         problem = shell("import", input=numbered(200).encode() + b"\r\n" + line + b"\n" + GOOD.encode(), code=2)
         assert "line 202" in problem, problem

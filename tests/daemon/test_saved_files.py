@@ -15,6 +15,7 @@ from quorate.transport_zmq.security import allow_list_file
 from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.security.board_keys import BoardKeys
 from quorate.transport_zmq.security.keys import KeyPair
+from quorate.transport_zmq.security.secret import Secrets, generate
 
 pytestmark = pytest.mark.contract("A6")
 
@@ -27,8 +28,6 @@ SETTINGS = 'name = "n1"\ndata-dir = "d"\nlog-level = "info"\n\n[peers]\nn1 = "h:
 SAVED = {
     "with a mark": lambda text: codecs.BOM_UTF8 + text.encode(),
     "by Windows": lambda text: codecs.BOM_UTF8 + text.replace("\n", "\r\n").encode(),
-    "in UTF-16": lambda text: text.encode("utf-16"),
-    "in UTF-16 of big-endian machines": lambda text: codecs.BOM_UTF16_BE + text.encode("utf-16-be"),
     "with blank lines at the end": lambda text: text.encode() + b"\n  \n\t\n\n",
     "without a line end": lambda text: text.rstrip("\n").encode(),
     "joined of two with marks": lambda text: codecs.BOM_UTF8 + text.replace("\n", "\n\ufeff", 1).encode(),
@@ -47,17 +46,21 @@ def settings(path):
     return found.name, found.data_dir, found.log_level, found.peers
 
 
-@pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
-@pytest.mark.parametrize(
+each_kind_of_file = pytest.mark.parametrize(
     ("read", "text"),
     [
         (lambda path: AllowList(path).grants, ALLOWED),
         (lambda path: KeyPair.load(path).public, SECRET + "\n"),
         (lambda path: {board: BoardKeys(path).key_of(board) for board in BoardKeys(path)}, BOARDS),
         (settings, SETTINGS),
+        (lambda path: Secrets.load(path).fingerprints, generate() + "\n"),
     ],
-    ids=["allow-list", "key", "keys of boards", "settings"],
+    ids=["allow-list", "key", "keys of boards", "settings", "secret"],
 )
+
+
+@pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
+@each_kind_of_file
 def test_file_parses_the_same_regardless_of_editor_conventions(tmp_path, read, text, saved):
     assert read(write(tmp_path, saved(text))) == read(write(tmp_path, text))
 
@@ -124,17 +127,27 @@ def test_comment_may_follow_any_key(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("content", "problem"),
+    ("encoding", "problem"),
     [
-        (ALLOWED.replace("n1", "n\xfc").encode("latin-1"), "line 2 is not valid UTF-8; save the file as UTF-8"),
-        (ALLOWED.encode("utf-16-le"), "UTF-16 without a BOM; save it as UTF-8"),
+        ("latin-1", "line 2 is not valid UTF-8"),
+        ("utf-16", "line 1 is not valid UTF-8"),
+        ("utf-16-le", "line 2 is not valid UTF-8"),
     ],
 )
-def test_wrong_encoding_is_reported_with_a_remedy(tmp_path, content, problem):
-    with pytest.raises(KeyFileError, match=problem):
-        AllowList(write(tmp_path, content))
-    with pytest.raises(SettingsFileError, match=problem):
-        settings(tmp_path / "file")
+@each_kind_of_file
+def test_wrong_encoding_is_reported_with_a_remedy_that_works(tmp_path, read, text, encoding, problem):
+    commented = f"# ours\n# K\xfcche\n{text}"
+    with pytest.raises((KeyFileError, SettingsFileError), match=f"{problem}; save the file as UTF-8") as caught:
+        read(write(tmp_path, commented.encode(encoding)))
+    assert text.split()[-1] not in str(caught.value)
+    assert read(write(tmp_path, commented)) == read(write(tmp_path, text))
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+@each_kind_of_file
+def test_utf_16_that_is_also_valid_utf_8_is_not_misread(tmp_path, read, text, encoding):
+    with pytest.raises((KeyFileError, SettingsFileError), match="line 1 has NUL bytes.* UTF-16; save the file as"):
+        read(write(tmp_path, text.encode(encoding)))
 
 
 @pytest.mark.parametrize(

@@ -22,8 +22,8 @@ HEAD = """\
 Every setting can be a flag (`--data-dir`), an environment variable (`QUORATE_DATA_DIR`) or a line (`data-dir`) in
 the file passed to `--config`. A flag overrides a variable, which overrides the file.
 `quorate config show`, with the same flags, prints the effective settings and where each comes from. Unknown keys in the
-file and out-of-range values are rejected. The file may be at most 64 KiB. Like key files and allow-lists, it may have a
-byte-order mark and Windows line endings.
+file and out-of-range values are rejected. The file may be at most 64 KiB. Like key files and allow-lists, it must be
+UTF-8, and may have a byte-order mark and Windows line endings.
 
 Relative paths, including those in the file, are resolved against the daemon's working directory, and `~` is the home
 directory. `quorate config show` prints absolute paths.

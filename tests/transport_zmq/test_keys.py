@@ -114,10 +114,10 @@ def test_failed_key_write_leaves_no_file(tmp_path, pair, monkeypatch):
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("content", ["", "short", "\x00" * 40, "~" * 40, "x" * 41, "\xe9" * 40])
+@pytest.mark.parametrize("content", ["", "short", "\x01" * 40, "~" * 40, "x" * 41, "\xe9" * 40])
 def test_file_without_a_key_is_rejected(tmp_path, content):
     path = tmp_path / "n1.secret"
-    path.write_text(content, encoding="latin-1")
+    path.write_text(content, encoding="utf-8")
     path.chmod(0o600)
 
     with pytest.raises(KeyFileError, match="no secret key"):

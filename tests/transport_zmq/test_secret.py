@@ -163,7 +163,7 @@ def test_random_secrets_from_other_tools_are_accepted():
         Secrets([generate() for _ in range(5)])
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("ending", ["\n", "\r\n", " \r\n\r\n"])
 def test_files_may_be_saved_by_any_editor(tmp_path, encoding, ending):
     secrets = write_private(tmp_path / "secret", ending.join(["# new, old", NEW, OLD, ""]).encode(encoding))

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from quorate.actors.text_files import NotText, without_mark
 from quorate.raft.driver.requests import LINEARIZABLE
 
 from .operation import CAS, GET, Operation
@@ -37,11 +36,6 @@ def read_history(path: Path | str, model: str) -> list[Operation]:
             number += 1
             if len(line) > MAX_LINE_BYTES:
                 raise InvalidHistory(number, "line", "it is too long", f"at most {MAX_LINE_BYTES:,} bytes are allowed")
-            if number == 1:
-                try:
-                    line = without_mark(line)
-                except NotText as error:
-                    raise InvalidHistory(number, "line", *str(error).split("; ")) from None
             if line.isspace():
                 continue
             if len(operations) == MAX_OPERATIONS:
@@ -70,9 +64,9 @@ class _NotStrict(ValueError):
 def _parse(line: bytes, number: int) -> Operation:
     bound = "each line must be one JSON object in UTF-8"
     try:
-        fields = json.loads(line.decode("utf-8"), parse_constant=_no_constant, object_pairs_hook=_unique)
+        fields = json.loads(line.decode("utf-8-sig"), parse_constant=_no_constant, object_pairs_hook=_unique)
     except UnicodeDecodeError as error:
-        raise InvalidHistory(number, "line", f"byte {error.start + 1} is not UTF-8", bound) from None
+        raise InvalidHistory(number, "line", f"byte {error.start + 1} is not UTF-8", "save the file as UTF-8") from None
     except json.JSONDecodeError as error:
         raise InvalidHistory(number, "line", f"invalid JSON at column {error.colno}: {error.msg}", bound) from None
     except RecursionError:

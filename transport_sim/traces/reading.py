@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn, cast
 
-from quorate.actors.text_files import NotText, without_mark
 from quorate.raft.errors import PortableError
 
 VERSION = 1
@@ -182,17 +181,12 @@ class Trace:
             if len(line) > MAX_LINE_BYTES:
                 problem = f"the line is longer than the maximum of {MAX_LINE_BYTES:,} bytes"
                 raise TraceTooLarge(self._name, self._line, f"{problem}; propose smaller commands")
-            if self._line == 1:
-                try:
-                    line = without_mark(line)
-                except NotText as error:
-                    self._fail(str(error))
         try:
             found = json.loads(
-                line.decode("utf-8"), object_pairs_hook=_without_duplicates, parse_constant=_refuse_constant
+                line.decode("utf-8-sig"), object_pairs_hook=_without_duplicates, parse_constant=_refuse_constant
             )
         except UnicodeDecodeError as error:
-            self._fail(f"byte {error.start + 1} of the line is not valid UTF-8; is the file compressed or converted?")
+            self._fail(f"byte {error.start + 1} of the line is not valid UTF-8; save the file as UTF-8, uncompressed")
         except (ValueError, RecursionError) as error:
             if not line.endswith(b"\n"):
                 raise TruncatedTrace(

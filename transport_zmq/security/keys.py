@@ -57,7 +57,10 @@ class KeyPair:
         """
         if has_secret_or_token(str(path)) and not os.path.lexists(path):
             raise KeyFileError("***", "expected the path of a key file, not a secret or token itself")
-        secret = _key_in(read_secret(path, MAX_FILE_BYTES))
+        try:
+            secret = _key_in(decoded(read_secret(path, MAX_FILE_BYTES)))
+        except NotText as error:
+            raise KeyFileError(path, str(error)) from None
         if secret is None:
             raise KeyFileError(path, "the file contains no secret key (40 Z85 characters); create a new key")
         pair = cls(secret.encode())
@@ -102,19 +105,15 @@ def is_key_file(path: Path) -> bool:
     """Return whether a file holds a secret key, regardless of its permissions."""
     try:
         with open(path, "rb") as file:
-            return _key_in(file.read(MAX_FILE_BYTES)) is not None
-    except OSError:
+            return _key_in(decoded(file.read(MAX_FILE_BYTES))) is not None
+    except (OSError, NotText):
         return False
 
 
-def _key_in(content: bytes) -> str | None:
+def _key_in(text: str) -> str | None:
     """Return the key in a file's content; None unless there is exactly one key and only comments besides."""
-    try:
-        lines = decoded(content).splitlines()
-    except NotText:
-        return None
     keys = []
-    for words in filter(None, map(str.split, lines)):
+    for words in filter(None, map(str.split, text.splitlines())):
         if is_key(words[0]) and "".join(words[1:])[:1] in ("", "#"):
             keys.append(words[0])
         elif not words[0].startswith("#"):  # a key never starts with #

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import IO, Any, NamedTuple
 
 import click
 
 from quorate.actors.errors import Unavailable
-from quorate.actors.text_files import numbered_lines
+from quorate.actors.text_files import decoded
 from quorate.client.client import Client
 from quorate.client.store.as_json import key_in, value_in
 from quorate.raft.errors import NoEffect, OutcomeUnknown, RaftError
@@ -21,7 +21,7 @@ from .asking import USAGE, asks, complain, fail, tell
 from .offline import FILE_OR_DASH
 
 FIELDS = ("key", "key_base64", "value", "base64", "revision", "lease")
-MAX_LINE_LENGTH = 8 << 20  # fits the largest key and value, even if every byte is escaped as \u0000
+MAX_LINE_BYTES = 8 << 20  # fits the largest key and value, even if every byte is escaped as \u0000
 BATCH_BYTES = 1 << 20  # half the limit of a transaction; a batch of one key may be slightly larger
 
 
@@ -44,8 +44,8 @@ def command(client: Client, timeout: float, as_json: bool, file: str, drop_lease
     """Store the keys and values of FILE, as quorate export writes it.
 
     Each line is a JSON object such as {"key": "color", "value": "blue"}; binary data goes in "key_base64" or "base64".
-    Without FILE, or if it is -, the lines are read from standard input. They may be UTF-8, or UTF-16 with a byte-order
-    mark, and blank lines are ignored.
+    Without FILE, or if it is -, the lines are read from standard input. They must be UTF-8, and blank lines are
+    ignored.
 
     The whole file is checked and held in memory before anything is written. Keys are then stored in order, in atomic
     batches of up to 128, each within --timeout. Existing keys are overwritten, and none are deleted. If a batch fails,
@@ -81,10 +81,17 @@ def _read(file: str) -> list[_Line]:
         raise click.UsageError("standard input is a terminal or closed; pipe JSON lines into it, or name a file")
     with click.open_file(file, "rb") as stream:
         try:
-            return [_parse(number, text) for number, text in numbered_lines(stream, MAX_LINE_LENGTH) if text.strip()]
+            return [_parse(number, text) for number, text in _numbered_lines(stream) if text.strip()]
         except ValueError as error:
             name = "standard input" if file == "-" else file
             raise InvalidImport(f"{name}: {error}. Nothing was imported") from None
+
+
+def _numbered_lines(stream: IO[bytes]) -> Iterator[tuple[int, str]]:
+    for number, line in enumerate(iter(lambda: stream.readline(MAX_LINE_BYTES + 1), b""), 1):
+        if len(line) > MAX_LINE_BYTES:
+            raise ValueError(f"line {number} has more than {MAX_LINE_BYTES:,} bytes")
+        yield number, decoded(line, number).removesuffix("\n")
 
 
 def _parse(number: int, text: str) -> _Line:

@@ -48,7 +48,7 @@ def test_history_may_have_a_byte_order_mark_and_crlf_line_endings(tmp_path):
     put, get = (json.dumps(fields).encode() for fields in (PUT, GET))
 
     assert read(tmp_path, b"\xef\xbb\xbf" + put + b"\r", get + b"\r", b"\r", b"") == read(tmp_path, PUT, GET)
-    with pytest.raises(InvalidHistory, match="line 1: the file is in UTF-16; save it as UTF-8"):
+    with pytest.raises(InvalidHistory, match="line 1: byte 1 is not UTF-8; save the file as UTF-8"):
         read(tmp_path, json.dumps(PUT).encode("utf-16"))
 
 

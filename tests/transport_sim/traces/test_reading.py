@@ -65,7 +65,7 @@ def test_trace_may_have_a_byte_order_mark_crlf_line_endings_and_blank_lines(read
 def test_utf_16_trace_is_rejected_with_a_remedy(tmp_path):
     (tmp_path / "run.ndjson").write_text(f"{HEADER}\n{END}\n", encoding="utf-16")
 
-    with pytest.raises(MalformedTrace, match="in UTF-16; save it as UTF-8"), opened(tmp_path / "run.ndjson"):
+    with pytest.raises(MalformedTrace, match="save the file as UTF-8"), opened(tmp_path / "run.ndjson"):
         pass
 
 
