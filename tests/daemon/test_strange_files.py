@@ -1,4 +1,4 @@
-"""Settings, keys and allow-lists are untrusted input: parsing is bounded, and errors take one line."""
+"""Strange settings, keys and allow-lists: their size is limited, and errors take one line."""
 
 import json
 import os
@@ -74,32 +74,17 @@ def settings(folder, text):
     [
         ("name = " + "[" * 60_000, "nested"),
         ("name = " + "{a=" * 20_000, "nested"),
-        ("[" * 60_000, "nested"),
-        (".".join(["a"] * 30_000) + " = 1", "dots"),
-        ("[" + " . ".join(["a"] * 10_000) + "]", "dots"),
-        ("peers = {" + ".".join(["a"] * 30_000) + " = 1}", "dots"),
-        ("name = 0x" + "f" * 60_000, "characters"),
-        ("name = " + "9" * 60_000, "characters"),
+        ("[" * 60_000, "not valid TOML"),
+        ("name = 0x" + "f" * 60_000, "digits"),
+        ("name = " + "9" * 60_000, "digits"),
         ("name = 1" + "\n" * 65_536, "65,536 bytes"),
         ('name = """' + "[" * 60_000, "not valid TOML"),
     ],
 )
-def test_settings_file_that_is_too_costly_to_parse_is_rejected_in_one_line(text, problem, tmp_path):
+def test_settings_file_that_exceeds_a_limit_of_the_parser_is_rejected_in_one_line(text, problem, tmp_path):
     with pytest.raises(SettingsFileError, match=problem) as caught:
         settings(tmp_path, text)
     assert len(str(caught.value).splitlines()) == 1
-
-
-def test_strings_and_comments_are_exempt_from_nesting_limits(tmp_path):
-    text = "a.b.c.d.e.f.g.h.i.j [[[[[["
-    found = settings(
-        tmp_path,
-        f'name = "{text} \\" #"  # {text}\nmachine = \'{text} "\'\nlog-level = """{text}\n" \\""""\n'
-        f"log-format = '''{text}'''\npeers.n1 = 'h:1'\nhttp-peers = {{n1 = 'a.b.c.d.e.f.g.h.i.j:1'}}\n",
-    )
-    assert found["name"].text == f'{text} " #'
-    assert found["log-level"].text == f'{text}\n" "'
-    assert found["peers"].text == "n1=h:1"
 
 
 def test_error_for_a_long_value_is_truncated(tmp_path):

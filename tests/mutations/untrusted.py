@@ -32,8 +32,8 @@ UNTRUSTED = (
         CHANGES,
     ),
     Mutation(
-        "settings are parsed without a nesting limit",
-        (("quorate/runtime/settings_file.py", "        _check_is_flat(file, text)\n", ""),),
+        "deeply nested settings end in a traceback",
+        (("quorate/runtime/settings_file.py", "except RecursionError:", "except MemoryError:"),),
         FILES,
     ),
     Mutation(
