@@ -9,8 +9,6 @@ from typing import Any
 
 import click
 
-from quorate.actors.paths import with_home
-
 JSON = click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 
 
@@ -21,7 +19,7 @@ class PathType(click.Path):
         super().__init__(path_type=path_type, **options)
 
     def convert(self, value: Any, parameter: click.Parameter | None, context: click.Context | None) -> Any:
-        return super().convert(with_home(os.fspath(value)), parameter, context)
+        return super().convert(os.path.expanduser(value), parameter, context)
 
 
 class NumberRange(click.FloatRange):

@@ -9,7 +9,6 @@ import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from quorate.actors.paths import with_home
 from quorate.transport_zmq.errors import InvalidSecret
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import Token
@@ -69,7 +68,7 @@ def secrets() -> Secrets | None:
         return Secrets(os.environ[SECRET], SECRET)
     if os.environ.get(SECRET_FILE) == "":
         raise InvalidSecret(SECRET_FILE, "the path is empty; set it, or unset the variable")
-    return Secrets.load(Path(with_home(os.environ[SECRET_FILE]))) if SECRET_FILE in os.environ else None
+    return Secrets.load(Path(os.path.expanduser(os.environ[SECRET_FILE]))) if SECRET_FILE in os.environ else None
 
 
 def misspelt(known: Iterable[str]) -> Iterator[str]:

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate.actors.lists import parts
-from quorate.actors.paths import with_home
 from quorate.actors.text import hiding_secrets
 from quorate.actors.tracing.client import ClientTracing
 from quorate.raft.errors import InvalidConfig, QuorateError
@@ -109,7 +108,7 @@ def _key_pair(keys: object) -> KeyPair | None:
     # These errors name only the type, because the value may be a secret key.
     if not isinstance(keys, (str, os.PathLike)):
         raise InvalidConfig("keys", type(keys), "a KeyPair or the path of a key file")
-    path = with_home(os.fspath(keys))
+    path = os.path.expanduser(keys)
     if is_key(path.strip()) and not os.path.exists(path):
         raise InvalidConfig("keys", type(keys), "a KeyPair or the path of an existing key file, not the key itself")
     return KeyPair.load(Path(path))

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate.actors.lists import ALL, parts
-from quorate.actors.paths import with_home
 from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
 from quorate.raft.errors import PortableError
 from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
@@ -103,8 +102,8 @@ def path(text: str) -> Path:
         raise Unreadable("a path, not a secret or token itself", "***")
     if not text or "\0" in text:
         raise Unreadable("a path", text)
-    found = with_home(text)
-    if found.startswith("~") and not os.path.lexists(found):
+    found = os.path.expanduser(text)
+    if found.startswith("~"):
         raise Unreadable(f"a path, but there is no home directory {found.partition('/')[0]}", text)
     return Path(found)
 

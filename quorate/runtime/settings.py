@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
-from quorate.actors.paths import with_home
 from quorate.actors.storage.policy import SyncPolicy
 from quorate.raft.config import Config
 from quorate.raft.errors import InvalidConfig, MachineDiffers
@@ -179,7 +179,7 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
         InvalidSetting: a value in the file is not a string, number, boolean, list or table, or one from which
             other defaults follow is invalid.
     """
-    file = with_home(flags.get("config") or environment.get(FILE_VARIABLE, ""))
+    file = os.path.expanduser(flags.get("config") or environment.get(FILE_VARIABLE, ""))
     in_file = settings_file.read(Path(file)) if file else {}
     given = {option.name: _given(option, flags, environment, in_file, file) for option in OPTIONS}
     return given | _implied(given) | _given_secret(flags, environment)

@@ -7,7 +7,6 @@ import socket
 from contextlib import suppress
 from pathlib import Path
 
-from quorate.actors.paths import with_home
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.storage.ownership import identity_of
 from quorate.raft.membership import MAX_ID_LENGTH
@@ -19,7 +18,7 @@ _ANY_PORT = 9
 
 def data_directory(service: Address) -> Path:
     """Return the default directory. Each service has its own, since processes that share one share a member."""
-    state = os.environ.get("XDG_STATE_HOME") or with_home("~/.local/state")
+    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     return Path(state, "quorate", f"{service.host}-{service.port}")
 
 

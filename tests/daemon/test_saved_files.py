@@ -214,14 +214,10 @@ def test_member_name_may_equal_a_setting_name(tmp_path):
     assert settings(path)[3] == {"witness": "h:1"}
 
 
-def test_tilde_expands_to_the_home_directory_unless_the_literal_path_exists(tmp_path, monkeypatch):
+def test_tilde_expands_to_the_home_directory(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
-    monkeypatch.chdir(tmp_path)
     texts = {"name": "n1", "data-dir": "~/data"}
     assert settle(gather(texts, {})).data_dir == tmp_path / "home" / "data"
-
-    (tmp_path / "~" / "data").mkdir(parents=True)
-    assert str(settle(gather(texts, {})).data_dir) == "~/data"
 
     with pytest.raises(SettingsError, match="there is no home directory ~nobody-here"):
         settle(gather(texts | {"data-dir": "~nobody-here/data"}, {}))

@@ -32,7 +32,6 @@ from typing import Any, NamedTuple, TypeVar
 
 from zmq.utils import z85
 
-from quorate.actors.paths import with_home
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.revocations import MAX_NAME_LENGTH, check_name, is_token_name
 from quorate.transport_zmq.errors import InvalidToken
@@ -121,7 +120,7 @@ class Token:
     @classmethod
     def load(cls, path: str | os.PathLike[str]) -> Token:
         """Read a token from a file; raises the errors of `parse` and of `secret.read_text`."""
-        file = with_home(os.fspath(path))
+        file = os.path.expanduser(path)
         return cls.parse(read_text(Path(file)), file)
 
     def encode(self) -> str:

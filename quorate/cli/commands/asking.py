@@ -18,7 +18,6 @@ import click
 from click.core import ParameterSource
 
 from quorate.actors.errors import StoreFull, Unavailable
-from quorate.actors.paths import with_home
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.cli.output import print_json_error
@@ -174,7 +173,7 @@ def _own_member_key() -> KeyPair | None:
     file = os.environ.get(MEMBER_KEY_FILE)
     if not file or environment.TOKEN in os.environ or not uses_default_endpoints():
         return None
-    return KeyPair.load(Path(with_home(file)))
+    return KeyPair.load(Path(os.path.expanduser(file)))
 
 
 def _has_token_flag() -> bool:
