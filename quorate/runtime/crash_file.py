@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from contextlib import suppress
 from pathlib import Path
 
 from quorate.actors.storage.ownership import CRASH
 from quorate.raft.storage.identity import FILE as IDENTITY
+from quorate.system.atomic_file import replacing
 
 WRITE_S = 2.0  # write timeout: the disk itself may have failed
 
@@ -19,17 +19,10 @@ def write(directory: Path, dump: bytes) -> Path | None:
     written = []
 
     def work() -> None:
-        new = path.with_name(f"{CRASH}.new")
-        try:
+        with suppress(OSError):
             (directory / IDENTITY).stat()  # in an emptied directory, the file would be in the way of a new member
-            new.unlink(missing_ok=True)
-            with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-                file.write(dump)
-            new.replace(path)
-        except OSError:
-            with suppress(OSError):
-                new.unlink(missing_ok=True)
-        else:
+            with replacing(path, private=True, durable=False) as file:  # the member may have failed at a sync
+                file.buffer.write(dump)
             written.append(path)
 
     writer = threading.Thread(target=work, name="crash file", daemon=True)

@@ -14,7 +14,7 @@ _FULL_SYNC = 51  # F_FULLFSYNC, which Python defines only on macOS
 _UNSUPPORTED = (errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
 _ZEROS_BYTES = 1 << 20
 _MAX_NAME_BYTES = 255
-_LEFTOVER = r"\.quorate-[0-9a-f]{8}\.(?:deleted|was\.(?P<name>.+))"  # see `windows_files`
+_LEFTOVER = r"\.quorate-[0-9a-f]{8}\.(?:part|deleted|was\.(?P<name>.+))"  # see `part_name` and `windows_files`
 
 NO_FOLLOW: int = getattr(os, "O_NOFOLLOW", 0)
 
@@ -204,15 +204,21 @@ def delete(path: Path) -> None:
         path.unlink()
 
 
+def part_name() -> str:
+    """Return a random name for a file that is still being written."""
+    return f".quorate-{os.urandom(4).hex()}.part"
+
+
 def is_leftover(name: str) -> bool:
-    """Whether `replace` or `delete` has given this name to a file that was in the way."""
+    """Whether this is a `part_name`, or one that `replace` or `delete` has given to a file that was in the way."""
     return re.fullmatch(_LEFTOVER, name) is not None
 
 
 def clean_up(directory: Path) -> None:
-    """Undo a `replace`, and finish a `delete`, whose process was killed. The directory must have no other writer.
+    """Clean up after a killed process: delete its unfinished files, undo its `replace`, and finish its `delete`.
 
-    They take two steps only on Windows, but the directory may have come from there.
+    The last two take two steps only on Windows, but the directory may have come from there. The directory must have no
+    other writer.
     """
     for path in list(directory.iterdir()):
         found = re.fullmatch(_LEFTOVER, path.name)

@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from quorate.system.atomic_file import replacing
 from tests import logic
 from tests.mutations.operators import mutated, probed, sites
 from tests.mutations.run import ask_hunter
@@ -123,9 +124,8 @@ def load(path):
 def save(path, sample):
     lines = [json.dumps({key: value for key, value in asdict(each).items() if value != ""}) for each in sample]
     path.parent.mkdir(exist_ok=True)
-    partial = path.with_suffix(".partial")
-    partial.write_text("".join(f"{line}\n" for line in lines))
-    partial.replace(path)
+    with replacing(path) as file:
+        file.writelines(f"{line}\n" for line in lines)
 
 
 def _is_catch(outcome):

@@ -13,8 +13,8 @@ import shutil
 import signal
 import sys
 
+from quorate.system.atomic_file import replacing
 from quorate.system.files import try_lock
-from quorate.transport_sim.whole_file import replacing
 from tests.nightly.night import Night
 from tests.nightly.steps import steps
 from tests.support.arguments import at_least

@@ -17,6 +17,7 @@ from functools import cache, partial
 from itertools import product
 from pathlib import Path
 
+from quorate.system.atomic_file import replacing
 from quorate.transport_sim.faults.states import FAULTS, STATES
 from tests import logic
 from tests.mutations.run import PACKAGES, ask_hunter
@@ -90,9 +91,9 @@ def _run_batch(edits, batch):
     path = OUTPUT / _source_digest() / f"{family}-{seeds.start}-{seeds.stop}.json"
     if not path.exists():
         path.parent.mkdir(parents=True, exist_ok=True)
-        unfinished = path.with_suffix(".partial")
-        unfinished.write_text(json.dumps(ask_hunter("survey", edits, family, list(seeds))))
-        unfinished.replace(path)
+        survey = ask_hunter("survey", edits, family, list(seeds))
+        with replacing(path) as file:
+            json.dump(survey, file)
         print(f"Saved the {family} runs of seeds {seeds[0]} to {seeds[-1]}.", flush=True)
     return json.loads(path.read_text())
 

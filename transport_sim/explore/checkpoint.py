@@ -12,7 +12,7 @@ from hashlib import blake2b
 from pathlib import Path
 
 from quorate.raft.errors import PortableError
-from quorate.transport_sim.whole_file import replacing
+from quorate.system.atomic_file import replacing
 
 from .bounds import Bounds, InvalidBounds
 

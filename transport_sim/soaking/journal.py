@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from quorate.system import files, shells
+from quorate.system.atomic_file import replacing
 from quorate.transport_sim.simulation import COUNTED, Result, Violation
-from quorate.transport_sim.whole_file import replacing
 
 from .runner import Plan, Summary
 

@@ -15,7 +15,7 @@ from importlib import resources
 from pathlib import Path
 from typing import Any, TextIO
 
-from quorate.transport_sim.whole_file import replacing
+from quorate.system.atomic_file import replacing
 
 from .reading import Header, opened
 

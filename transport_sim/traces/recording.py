@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import tempfile
 from collections.abc import Callable, Iterator, Sized
 from contextlib import contextmanager
@@ -17,7 +16,7 @@ from quorate.raft.messages import Message
 from quorate.raft.node import Node
 from quorate.raft.ready import Write
 from quorate.raft.snapshot import Snapshot
-from quorate.transport_sim.whole_file import check_replaceable, replacing
+from quorate.system.atomic_file import check_replaceable, replacing
 
 Line = dict[str, Any]
 """One line of a trace, as a JSON object."""
@@ -268,8 +267,6 @@ def check_writable(path: Path) -> None:
     """Raise `UnwritableTrace` if the trace file is not writable, to fail before a long run. Writes nothing."""
     try:
         check_replaceable(path)
-        descriptor, file = tempfile.mkstemp(dir=path.parent)
-        os.close(descriptor)
-        os.unlink(file)
+        tempfile.TemporaryFile(dir=path.parent).close()
     except OSError as error:
         raise UnwritableTrace(path, error.strerror or str(error)) from error

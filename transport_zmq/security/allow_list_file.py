@@ -7,10 +7,10 @@ from pathlib import Path
 
 from quorate.actors.text_files import decoded
 from quorate.system import permissions
+from quorate.system.atomic_file import replacing
 from quorate.transport_zmq.errors import InvalidAllowList, KeyFileError
 
 from .allow_list import AllowList, entry_in
-from .private_file import replace
 
 HEADER = "# name  roles  public key"
 
@@ -87,12 +87,14 @@ def _replace(path: Path, lines: list[str]) -> None:
     """
     if path.exists():
         path = path.resolve()  # members may read the list through the symlink's target
-
-    def prepare(new: Path) -> None:
-        if path.exists():
-            permissions.copy_access(path, new)
-        AllowList(new)
-
     if not any(line.strip() for line in lines):
         lines = [HEADER]  # members refuse an empty file
-    replace(path, "\n".join(lines) + "\n", prepare)
+    try:
+        with replacing(path, private=True) as new:
+            new.write("\n".join(lines) + "\n")
+            new.flush()
+            if path.exists():
+                permissions.copy_access(path, Path(new.name))
+            AllowList(Path(new.name))  # if it is invalid, the old file stays
+    except OSError as error:
+        raise KeyFileError(path, error.strerror or str(error)) from error

@@ -25,13 +25,13 @@ from quorate.micro.espnow import SCHEME as RADIO
 from quorate.micro.flash import fitting
 from quorate.raft.errors import InvalidConfig, PortableError
 from quorate.raft.membership import Configuration
+from quorate.system.atomic_file import replacing
 from quorate.transport_zmq.errors import KeyFileError
 
 from .board_address import address_problem
 from .board_file import BoardFile
 from .board_keys import new_key
 from .client_file import CLIENT_FILE
-from .private_file import replace
 
 MEMBERS = "members.json"
 BOARD_FILE = "board.json"
@@ -325,8 +325,8 @@ class Mesh:
         for path in changed:
             _make_directory(path.parent)
         for path, text in changed.items():
-            replace(path, text)
-        replace(self._directory / MEMBERS, json.dumps(self.members, indent=1) + "\n")  # last, as this commits
+            _write_private(path, text)
+        _write_private(self._directory / MEMBERS, json.dumps(self.members, indent=1) + "\n")  # last, as this commits
         return list(changed)
 
 
@@ -374,6 +374,14 @@ def _text(path: Path) -> str:
         return decoded(settings.read(str(path)))
     except ValueError as error:
         raise KeyFileError(path, str(error)) from None
+
+
+def _write_private(path: Path, text: str) -> None:
+    try:
+        with replacing(path, private=True) as file:
+            file.write(text)
+    except OSError as error:
+        raise KeyFileError(path, error.strerror or str(error)) from error
 
 
 def _make_directory(path: Path) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
@@ -17,8 +16,7 @@ from quorate.actors.storage.backup_file import check_is_free
 from quorate.client.client import Client
 from quorate.client.store.as_json import as_item
 from quorate.raft.machines.kv_ranges import after_prefix
-from quorate.raft.storage.snapshots import PART
-from quorate.system import files
+from quorate.system.atomic_file import replacing
 
 from .asking import as_typed, connected, tell, with_client_options
 from .offline import FILE_OR_DASH, FORCE, UNUSABLE, clean_up_on_signals, end, exit_on_error, is_stdout
@@ -93,13 +91,6 @@ def _output(name: str, force: bool) -> Iterator[IO[str]]:
     file = Path(name)
     with exit_on_error(file, file):
         check_is_free(file, force)
-        descriptor, part = tempfile.mkstemp(PART, f".{file.name}.", file.parent)
-        try:
-            with open(descriptor, "w", encoding="ascii", newline="\n") as out:
-                yield out
-                out.flush()
-                files.sync_all(descriptor)
+        with replacing(file, private=True) as out:
+            yield out
             check_is_free(file, force)  # another process may have created it meanwhile
-            files.replace(Path(part), file)
-        finally:
-            Path(part).unlink(missing_ok=True)

@@ -31,9 +31,9 @@ def command(trace: Path, format: str, output: Path, as_json: bool) -> None:
 
     Exit codes: 0 the translation was written, 2 the trace cannot be read or the output cannot be written.
     """
+    from quorate.system.atomic_file import replacing
     from quorate.transport_sim.traces.etcd import translate
     from quorate.transport_sim.traces.reading import TraceError, opened
-    from quorate.transport_sim.whole_file import replacing
 
     if os.path.realpath(output) == os.path.realpath(trace):
         raise click.BadParameter("must not overwrite the input trace; choose another file", param_hint="--output")

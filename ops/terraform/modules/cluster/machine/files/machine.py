@@ -34,8 +34,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from quorate import PEER, AllowList, Client, KeyPair, QuorateError, restore
 from quorate.actors.machine import import_machine
+from quorate.system.atomic_file import replacing
 from quorate.transport_zmq.security.keys import is_key
-from quorate.transport_zmq.security.private_file import replace
 
 PROGRAM = "/opt/quorate/bin/quorate"
 SETTINGS = Path("/etc/quorate/machine.json")
@@ -67,6 +67,12 @@ class Settings(NamedTuple):
     def client_address(self, member: str) -> str:
         """Return where the machines reach a member's port for clients."""
         return f"{member}.{self.domain}:{self.ports['clients']}"
+
+
+def replace(path: Path, text: str) -> None:
+    """Replace a file atomically with one that only its owner can read."""
+    with replacing(path, private=True) as file:
+        file.write(text)
 
 
 def prepare(settings: Settings) -> None:
@@ -130,7 +136,10 @@ def renew_keys(settings: Settings) -> set[str]:
             f"QUORATE_SERVER_KEY='{' '.join(members.values())}'\n"
             f"QUORATE_CLIENT_KEY_FILE='{SECRET_KEY}'\n",
         )
-        replace(ALLOWED, allowed, AllowList)  # last: what is missing otherwise, is written the next time
+        with replacing(ALLOWED, private=True) as new:  # last: what is missing otherwise, is written the next time
+            new.write(allowed)
+            new.flush()
+            AllowList(Path(new.name))  # if it is invalid, the old list stays
         if process := member_process():
             os.kill(process, signal.SIGHUP)  # it reads the list again
     return set(members)
