@@ -4,19 +4,16 @@ from __future__ import annotations
 
 import inspect
 import sys
-import warnings
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from functools import partial, wraps
+from functools import partial
 from types import CoroutineType
-from typing import Any, TypeVar, cast
+from typing import Any
 
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv_commands import OutOfBounds
 
 from .errors import InvalidGroups
-
-Put = TypeVar("Put", bound=Callable[..., Any])
 
 _MAX_S = sys.float_info.max
 
@@ -91,27 +88,3 @@ def check_has_run(result: object, async_class: str) -> None:
     if isinstance(result, CoroutineType):
         result.close()
         raise TypeError(f"{result.__qualname__} is an `async def` function, so it has not run; use {async_class}")
-
-
-def warns_of_positional_timeout(put: Put) -> Put:
-    """Decorate a method so that it warns of `put(key, value, 60)`: in Redis, that number is a TTL."""
-
-    def warn(keywords: dict[str, Any]) -> None:
-        if "ttl" not in keywords and "lease" not in keywords:
-            warnings.warn(
-                f"the third argument of {put.__name__}() is a timeout, so this key never expires; "
-                "pass ttl= to make it expire, or timeout= to limit the wait",
-                stacklevel=3,
-            )
-
-    def call(*arguments: Any, **keywords: Any) -> Any:
-        if len(arguments) > 3:
-            warn(keywords)
-        return put(*arguments, **keywords)
-
-    async def call_async(*arguments: Any, **keywords: Any) -> Any:
-        if len(arguments) > 3:
-            warn(keywords)
-        return await put(*arguments, **keywords)
-
-    return cast(Put, wraps(put)(call_async if inspect.iscoroutinefunction(put) else call))

@@ -64,7 +64,7 @@ class MeshClient:
         with closing(UdpNetwork(file)) as network, closing(MeshCaller(file, network)) as caller:
             yield cls(file, caller, complain)
 
-    def put_item(self, key: bytes, value: bytes, timeout: float, ttl: None = None, lease: int = 0) -> MeshItem:
+    def put_item(self, key: bytes, value: bytes, *, timeout: float, ttl: None = None, lease: int = 0) -> MeshItem:
         self._caller.write(_key(key), _stored(value), timeout)
         return MeshItem(key, value)
 

@@ -10,7 +10,7 @@ from gevent import get_hub, getcurrent, sleep
 from gevent._hub_local import get_hub_if_exists
 from gevent.pool import Pool
 
-from quorate.actors.arguments import as_bytes, warns_of_positional_timeout
+from quorate.actors.arguments import as_bytes
 from quorate.actors.errors import WrongThread
 from quorate.actors.runtime import background
 from quorate.actors.runtime.default_loop import GEVENT
@@ -101,19 +101,18 @@ class Pipeline:
         self._pool.spawn(work)
         return future
 
-    @warns_of_positional_timeout
     def put(
         self,
         key: bytes | str,
         value: bytes | str,
-        timeout: float = 5.0,
         *,
+        timeout: float = 5.0,
         lease: int | Lease = 0,
         ttl: float | None = None,
     ) -> GeventFuture[None]:
         """Start `Client.put`, and return a future."""
         if lease or ttl is not None:
-            return self.call(self._client.put, key, value, timeout, lease=lease, ttl=ttl)
+            return self.call(self._client.put, key, value, timeout=timeout, lease=lease, ttl=ttl)
         try:
             command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
         except OutOfBounds as error:

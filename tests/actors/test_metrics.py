@@ -116,7 +116,7 @@ def test_store_metrics_follow_the_store():
     metrics = Metrics()
     with LocalCluster(1, metrics=metrics) as cluster:
         cluster.cluster.set_quota(2048, T)
-        cluster.put("k", "x" * 351, T, ttl=3600)
+        cluster.put("k", "x" * 351, timeout=T, ttl=3600)
         expected = {"size_bytes": 1024, "quota_bytes": 2048, "quota_usage_ratio": 0.5, "keys": 1, "leases": 1}
         assert {name: value(metrics.text(), f"store_{name}", node="n1") for name in expected} == expected
 

@@ -85,7 +85,7 @@ def test_failed_export_leaves_the_old_file_and_no_other(shell, tmp_path, monkeyp
 
 
 def test_keys_with_a_lease_are_imported_only_on_request(shell, client):
-    client.put("lock", "me", T, ttl=3600)
+    client.put("lock", "me", timeout=T, ttl=3600)
     client.put("plain", "1", timeout=T)
     exported = shell("export")
     client.delete_prefix("", T, allow_empty=True)

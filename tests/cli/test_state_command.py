@@ -41,7 +41,7 @@ def stock(serve):
 def test_store_is_the_same_in_a_member_a_backup_and_a_directory(serve, tmp_path):
     shell, client = serve(KeyValue)
     shell("import", input="".join(f'{{"key": "{number}", "value": ""}}\n' for number in range(1001)))
-    lease = client.put_item(b"\xff", b"\xfe", T, ttl=3600).lease
+    lease = client.put_item(b"\xff", b"\xfe", timeout=T, ttl=3600).lease
     backup = tmp_path / "copy.backup"
     shell("backup", str(backup))
 

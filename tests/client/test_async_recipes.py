@@ -314,7 +314,7 @@ def test_tasks_that_share_a_lock_wait_for_each_other(front):
 def test_self_renewing_lease_is_revoked_when_its_block_ends(front):
     async def use():
         async with await front.client.grant(1000, T, keep_alive=True) as lease:
-            await front.client.put("alive", "yes", T, lease=lease)
+            await front.client.put("alive", "yes", timeout=T, lease=lease)
             assert not await lease.wait_lost(0)
         assert lease.lost
         assert await front.client.get("alive", T) is None

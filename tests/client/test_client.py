@@ -89,8 +89,8 @@ def test_put_get_cas_and_delete_work(client):
 
 
 def test_key_with_a_ttl_expires(client):
-    client.put("k", "1", T, ttl=1)
-    client.put("long", "1", T, ttl=3600)
+    client.put("k", "1", timeout=T, ttl=1)
+    client.put("long", "1", timeout=T, ttl=3600)
     until(lambda: client.get("k") is None)
     assert client.get("long") == b"1"
     for invalid in ({"ttl": 0}, {"ttl": 10, "lease": 2}):

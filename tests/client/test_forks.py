@@ -17,7 +17,7 @@ def test_client_reconnects_after_a_fork(client):
 
     def use():
         seen = client.get("key", T)
-        client.put("key", "child", T, lease=lease)
+        client.put("key", "child", timeout=T, lease=lease)
         lease.keep_alive(T)
         client.close()
         return seen

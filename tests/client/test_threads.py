@@ -26,7 +26,7 @@ def test_threads_share_a_client_without_leaking_descriptors(client):
 
     def use(number):
         key = f"key {number}"
-        client.put(key, "1", T, lease=lease)
+        client.put(key, "1", timeout=T, lease=lease)
         lease.keep_alive(T)
         assert client.txn().if_value(key, "1").put(key, "2").commit(T).succeeded
         with client.batch(T) as batch:

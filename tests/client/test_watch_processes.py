@@ -52,7 +52,7 @@ def test_watch_survives_kills_of_leaders_and_of_the_serving_node(members, connec
         killed.run()
     writer.close()
     lease = client.grant(0.5, LONG_TIMEOUT_S)
-    client.put("k9", "last", LONG_TIMEOUT_S, lease=lease)  # it vanishes by itself
+    client.put("k9", "last", timeout=LONG_TIMEOUT_S, lease=lease)  # it vanishes by itself
 
     until(lambda: collector.events and collector.events[-1].key == b"k9", timeout=LONG_TIMEOUT_S)
     until(lambda: collector.events[-1].value is None, timeout=LONG_TIMEOUT_S)

@@ -33,7 +33,7 @@ def test_background_cluster_can_be_called_from_any_thread(cluster):
     def use(number):
         key = f"key {number}"
         lease = cluster.grant(60, T)
-        cluster.put(key, "1", T, lease=lease)
+        cluster.put(key, "1", timeout=T, lease=lease)
         lease.keep_alive(T)
         assert cluster.txn().if_value(key, "1").put(key, "2").commit(T).succeeded
         with Lock(cluster, "lock", ttl=60) as lock:

@@ -33,7 +33,7 @@ def cluster():
 def test_lease_expiry_deletes_keys_on_every_member_without_a_client_command(cluster):
     begun = time.monotonic()
     lease = cluster.grant(0.4, 20)
-    cluster.put("k", "1", 20, lease=lease)
+    cluster.put("k", "1", timeout=20, lease=lease)
     cluster.put("other", "1", timeout=20)
 
     machines = [cluster.machine(id) for id in cluster.members]
@@ -43,7 +43,7 @@ def test_lease_expiry_deletes_keys_on_every_member_without_a_client_command(clus
     with pytest.raises(LeaseExpired, match="there is no lease 1"):
         lease.keep_alive(20)
     with pytest.raises(LeaseExpired):
-        cluster.put("k", "2", 20, lease=lease)
+        cluster.put("k", "2", timeout=20, lease=lease)
     assert not lease.revoke(20)
     assert cluster.get("k", 20) is None
 
@@ -66,7 +66,7 @@ def test_lease_expiry_is_proposed_once_and_only_when_due(cluster):
 
 def test_renewed_lease_survives_until_revoked(cluster):
     lease = cluster.grant(0.6, 20)
-    cluster.put("k", "1", 20, lease=lease)
+    cluster.put("k", "1", timeout=20, lease=lease)
     for _ in range(6):
         cluster.sleep(0.2)
         lease.keep_alive(20)
@@ -78,7 +78,7 @@ def test_renewed_lease_survives_until_revoked(cluster):
 
 def test_lease_expires_after_a_leader_change(cluster):
     lease = cluster.grant(0.8, 20)
-    cluster.put("k", "1", 20, lease=lease)
+    cluster.put("k", "1", timeout=20, lease=lease)
     watch = cluster.watch("k")
 
     cluster.kill(cluster.leader())
@@ -90,7 +90,7 @@ def test_lease_expires_after_a_leader_change(cluster):
 def test_leases_survive_snapshots_and_restarts(tmp_path):
     with LocalCluster(3, seed=7, directory=tmp_path) as cluster:
         lease = cluster.grant(1.2, 20)
-        cluster.put("k", "1", 20, lease=lease)
+        cluster.put("k", "1", timeout=20, lease=lease)
     with LocalCluster(3, seed=8, directory=tmp_path) as cluster:
         with cluster.watch("k", timeout=20) as watch:
             assert cluster.get("k", 20) == b"1"

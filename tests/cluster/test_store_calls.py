@@ -137,7 +137,7 @@ def test_wrapper_that_delegates_to_a_store_gets_only_its_clients_commands():
 
 
 def test_put_with_ttl_expires_at_any_level(any_level):
-    item = any_level.put_item("a", "1", T, ttl=3600)
+    item = any_level.put_item("a", "1", timeout=T, ttl=3600)
     outcome = any_level.txn().if_absent("a").put("b", "", ttl=3600).otherwise().put("c", "", ttl=0.1).commit(T)
 
     assert any_level.lease_info(item.lease, T).keys == [b"a"]
@@ -149,7 +149,7 @@ def test_put_with_ttl_expires_at_any_level(any_level):
 def test_put_with_ttl_leaves_no_lease_behind(cluster):
     granted = cluster.grant(3600, T)
     for _ in range(3):
-        cluster.put("heartbeat", "alive", T, ttl=3600)
+        cluster.put("heartbeat", "alive", timeout=T, ttl=3600)
     assert [lease.keys for lease in cluster.leases(T)] == [[], [b"heartbeat"]]
 
     cluster.delete("heartbeat", T)
@@ -158,7 +158,7 @@ def test_put_with_ttl_leaves_no_lease_behind(cluster):
 
 
 def test_cas_keeps_the_lease_only_on_request(any_level):
-    lease = any_level.put_item("a", "1", T, ttl=3600).lease
+    lease = any_level.put_item("a", "1", timeout=T, ttl=3600).lease
 
     assert not any_level.cas("a", "other", "2", T, keep_lease=True)
     assert not any_level.cas("0", "1", "2", T, keep_lease=True)
@@ -232,13 +232,13 @@ def test_leases_and_their_keys_are_listed_across_pages(cluster, monkeypatch):
 def test_full_store_refuses_growth_and_serves_everything_else(cluster):
     lease = cluster.grant(3600, T)
     cluster.put("a", "12345", timeout=T)
-    cluster.put("ttl", "1", T, ttl=3600)
+    cluster.put("ttl", "1", timeout=T, ttl=3600)
     cluster.cluster.set_quota(1, T)
     full = StoreUsage(bytes=2 * 160 + 2 * 512 + 10, keys=2, leases=2, quota=1)
 
     for write in (
         lambda: cluster.put("b", "", timeout=T),
-        lambda: cluster.put("a", "12345", T, ttl=3600),
+        lambda: cluster.put("a", "12345", timeout=T, ttl=3600),
         lambda: cluster.cas("a", "12345", "123456", T),
         lambda: cluster.txn().delete("a").put("b", "123456").commit(T),
         lambda: cluster.grant(3600, T),
@@ -248,7 +248,7 @@ def test_full_store_refuses_growth_and_serves_everything_else(cluster):
     assert cluster.usage(T) == full
 
     lease.keep_alive(T)
-    cluster.put("ttl", "2", T, ttl=3600)
+    cluster.put("ttl", "2", timeout=T, ttl=3600)
     cluster.txn().delete("a").put("b", "1234").commit(T)
     assert cluster.delete("ttl", T) and lease.revoke(T)
 

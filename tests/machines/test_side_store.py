@@ -293,7 +293,7 @@ def test_store_and_recipes_work_beside_a_typed_machine(tmp_path):
         cluster.wait_for_leader(T)
         assert cluster.usage(T).quota == FIRST_QUOTA_BYTES
         with cluster.watch(prefix="", timeout=T) as watch:
-            cluster.put("brief", "1", T, ttl=0.1)
+            cluster.put("brief", "1", timeout=T, ttl=0.1)
             assert [watch.next(T).value for _ in range(2)] == [b"1", None]
         cluster.stop("n3", T)
         for number in range(20):

@@ -268,23 +268,15 @@ def test_addition_is_one_log_entry_however_many_threads_compete(start):
     assert [result.get() for result in results] == [641, True]
 
 
-def test_positional_timeout_of_a_put_works_and_warns_at_the_caller(start, tmp_path):
+def test_put_takes_its_timeout_only_by_keyword(start):
+    """In Redis, the third argument is a TTL."""
     (member,) = start(1)
 
-    async def put():
-        async with AsyncMember(dev=True, data_dir=tmp_path / "async") as other:
-            await other.put("d", "v", 60)
+    for put in (member.put, member.put_item, member.pipeline().put):
+        with pytest.raises(TypeError, match="takes 3 positional arguments but 4 were given"):
+            put("k", "v", 60)
 
-    with pytest.warns(UserWarning, match="never expires; pass ttl=") as caught:
-        member.put("a", "v", 60)
-        member.put_item("b", "v", 60)
-        member.pipeline().put("c", "v", 60).get()
-        asyncio.run(put())
-        member.put("d", "v", timeout=60)
-        member.put("e", "v", 60, ttl=600)
-
-    assert [each.filename for each in caught if each.category is UserWarning] == [__file__] * 4
-    assert [item.key for item in member.scan() if not item.lease] == [b"a", b"b", b"c", b"d"]
+    assert member.get("k") is None
 
 
 def test_threads_greenlets_and_a_pipeline_share_a_member(start):

@@ -40,7 +40,7 @@ def test_rolling_deploy_keeps_the_store_and_its_clients(tmp_path):
         first = ready(*[start(name, None) for name in addresses])
         client = stack.enter_context(Client(endpoint))
         lease = client.grant(600, T)
-        item = client.put_item("session", "ann", T, lease=lease)
+        item = client.put_item("session", "ann", timeout=T, lease=lease)
         watch = stack.enter_context(client.watch("last"))
         Queue(first, "mail").put("welcome", timeout=T)
         until(lambda: ticks)

@@ -265,7 +265,7 @@ def test_golden_keys_resume_with_their_attempts(start):
     assert board.Offer.decode(offer_key, offer).encode() == offer
     assert board.SharedToken.decode(token).encode() == token
     for key, value in golden.items():
-        member.put(key, value, T, ttl=0.2 if "claims" in key else None)
+        member.put(key, value, timeout=T, ttl=0.2 if "claims" in key else None)
 
     member.cron("0 9 * * *", name="job")(ticks.append)
 

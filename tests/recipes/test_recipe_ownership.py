@@ -287,14 +287,14 @@ def test_full_store_refuses_new_holders_but_lets_others_renew_release_and_take_o
 
 def test_counter_keeps_its_key_on_its_lease(cluster):
     lease = cluster.grant(LONG, T)
-    cluster.put("n", "1", T, lease=lease)
+    cluster.put("n", "1", timeout=T, lease=lease)
     assert Counter(cluster, "n").add(timeout=T) == 2
     lease.revoke(T)
     assert cluster.get("n", T) is None
 
 
 def test_counter_keeps_the_time_to_live_of_its_key(cluster):
-    cluster.put("n", "1", T, ttl=LONG)
+    cluster.put("n", "1", timeout=T, ttl=LONG)
     lease = cluster.prefix("n", timeout=T).items[0].lease
     assert Counter(cluster, "n").add(timeout=T) == 2
     assert cluster.revoke(lease, T)
@@ -303,7 +303,7 @@ def test_counter_keeps_the_time_to_live_of_its_key(cluster):
 
 def test_self_renewing_lease_is_renewed_until_its_block_ends(cluster):
     with cluster.grant(6, T, keep_alive=True) as lease:
-        cluster.put("alive", "yes", T, lease=lease)
+        cluster.put("alive", "yes", timeout=T, lease=lease)
         first_s = lease._keepalive._until_s
         until(lambda: lease._keepalive._until_s > first_s)
         assert not lease.wait_lost(0)

@@ -411,7 +411,7 @@ def test_earlier_waiter_is_not_blocked_by_a_later_waiters_watch(cluster):
 def test_user_keys_are_not_treated_as_queue_entries(cluster):
     lease = cluster.grant(60)
     for key in ("config", "0123456789abcdef", f"{lease.id + 100:016x}", f"{lease.id:016x}/more"):
-        cluster.put(f"l/{key}", "mine", T, lease=lease if key[-1] == "0" else 0)
+        cluster.put(f"l/{key}", "mine", timeout=T, lease=lease if key[-1] == "0" else 0)
     seen = []
 
     def observe():

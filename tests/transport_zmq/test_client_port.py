@@ -219,7 +219,7 @@ def test_only_an_admin_sets_the_quota_and_a_pipeline_reports_a_full_store(curve_
         full = [
             pipeline.put("k", "1", timeout=30),
             pipeline.cas("k", None, "1", 30),
-            pipeline.put("k", "1", 30, ttl=60),
+            pipeline.put("k", "1", timeout=30, ttl=60),
         ]
     with alice.pipeline() as pipeline:
         batched = [pipeline.propose(command, 30) for _ in range(2)]

@@ -270,7 +270,7 @@ class Leases(Workload):
         try:
             lease = await calls.grant(TTL_S, PATIENT_S, keep_alive=True)
             self._granted.append(lease)
-            await calls.put(worker.name, b"alive", PATIENT_S, lease=lease)
+            await calls.put(worker.name, b"alive", timeout=PATIENT_S, lease=lease)
             self._leases[worker] = lease, worker.site.launches
             watch = await calls.watch(key)
             self._watching.add(worker)

@@ -61,11 +61,11 @@ def command(
         raise click.UsageError("give either --ttl or --lease; a lease has its own TTL")
     data = Json(read_value(value)) if value_json else read_value(value)
     if not as_json and lease is None:
-        client.put(key, data, timeout, ttl=ttl)
+        client.put(key, data, timeout=timeout, ttl=ttl)
         click.echo("ok")
         return
     try:
-        item = client.put_item(key, data, timeout, ttl=ttl, lease=lease or 0)
+        item = client.put_item(key, data, timeout=timeout, ttl=ttl, lease=lease or 0)
     except LeaseExpired:
         tell(as_json, {**as_key(key), "lease": lease, "stored": False}, f"not stored: {missing(lease or 0)}")
         sys.exit(NO)

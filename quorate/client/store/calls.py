@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from quorate.actors.arguments import as_bytes, warns_of_positional_timeout
+from quorate.actors.arguments import as_bytes
 from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.stale_read import StaleRead
 from quorate.actors.runtime.default_loop import GEVENT
@@ -50,13 +50,12 @@ class KeyValueCalls:
 
     # Single keys
 
-    @warns_of_positional_timeout
     def put(
         self,
         key: bytes | str,
         value: bytes | str,
-        timeout: float = 5.0,
         *,
+        timeout: float = 5.0,
         lease: int | Lease = 0,
         ttl: float | None = None,
     ) -> None:
@@ -79,20 +78,19 @@ class KeyValueCalls:
             StoreFull: the store would grow beyond its quota. Nothing was stored.
             TooManyLeases: only below feature level 5, where `ttl` needs a `grant`. Nothing was stored.
         """
-        run(self._async.put(key, value, timeout, lease=lease, ttl=ttl))
+        run(self._async.put(key, value, timeout=timeout, lease=lease, ttl=ttl))
 
-    @warns_of_positional_timeout
     def put_item(
         self,
         key: bytes | str,
         value: bytes | str,
-        timeout: float = 5.0,
         *,
+        timeout: float = 5.0,
         lease: int | Lease = 0,
         ttl: float | None = None,
     ) -> Item:
         """Like `put`, but return the stored item, with the revision of this write and the key's lease."""
-        return run(self._async.put_item(key, value, timeout, lease=lease, ttl=ttl))
+        return run(self._async.put_item(key, value, timeout=timeout, lease=lease, ttl=ttl))
 
     def get(self, key: bytes | str, timeout: float = 5.0, *, consistency: str = LINEARIZABLE) -> bytes | None:
         """Return the value of a key, or None if it does not exist.
@@ -491,13 +489,12 @@ class AsyncKeyValueCalls:
 
     # Single keys
 
-    @warns_of_positional_timeout
     async def put(
         self,
         key: bytes | str,
         value: bytes | str,
-        timeout: float = 5.0,
         *,
+        timeout: float = 5.0,
         lease: int | BaseLease = 0,
         ttl: float | None = None,
     ) -> None:
@@ -506,15 +503,14 @@ class AsyncKeyValueCalls:
         if ttl is None and not lease:
             await self._command(command, timeout)
         else:
-            await self.put_item(key, value, timeout, lease=lease, ttl=ttl)
+            await self.put_item(key, value, timeout=timeout, lease=lease, ttl=ttl)
 
-    @warns_of_positional_timeout
     async def put_item(
         self,
         key: bytes | str,
         value: bytes | str,
-        timeout: float = 5.0,
         *,
+        timeout: float = 5.0,
         lease: int | BaseLease = 0,
         ttl: float | None = None,
     ) -> Item:
