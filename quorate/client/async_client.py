@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from functools import cached_property, partial
+from functools import partial
 from typing import Any, NoReturn, Self, cast
 
 from quorate.actors.runtime import background
@@ -18,14 +18,13 @@ from .client import Client
 from .connections.cluster import ClusterConnections
 from .connections.member_list import Discovery
 from .core import Core, EndpointStatus
-from .deprecated import AsyncDeprecatedAdmin
 from .dispatch import Dispatcher
 from .dispatch.asyncio_loop import AsyncioLoop
 from .settings import Keys, settings_from
 from .store.calls import AsyncKeyValueCalls
 
 
-class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
+class AsyncClient(AsyncKeyValueCalls):
     """A client for asyncio. Its constructor and coroutines have the same arguments and errors as those of `Client`.
 
         async with AsyncClient("db1:7201,db2:7201,db3:7201") as client:
@@ -70,7 +69,7 @@ class AsyncClient(AsyncKeyValueCalls, AsyncDeprecatedAdmin):
         self._blocking: Client | None = None  # created and closed only in the background thread, so it needs no lock
         self._uses_background = False
 
-    @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
+    @property
     def cluster(self) -> AsyncClusterAdmin:
         """Administration: membership, leadership and backups."""
         return self._admin

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self, cast
 
 from quorate.actors.runtime.loop import Loop, run
@@ -16,7 +15,6 @@ from .admin import ClusterAdmin
 from .connections.cluster import ClusterConnections
 from .connections.member_list import Discovery
 from .core import Core, EndpointStatus
-from .deprecated import DeprecatedAdmin
 from .dispatch import Dispatcher
 from .settings import Keys, settings_from
 from .store.calls import KeyValueCalls
@@ -27,7 +25,7 @@ if TYPE_CHECKING:
 NewCore = Callable[[Loop, Resolve], Core[ClusterConnections]]
 
 
-class Client(KeyValueCalls, DeprecatedAdmin):
+class Client(KeyValueCalls):
     """A blocking client, for threads and gevent.
 
         with Client("db1:7201,db2:7201,db3:7201") as client:
@@ -81,7 +79,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
         self._discovery = Discovery.of(discover)
         self._attach(self._connect(self._new_core()))
 
-    @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
+    @property
     def cluster(self) -> ClusterAdmin:
         """Administration: membership, leadership and backups."""
         return self._admin
@@ -99,7 +97,7 @@ class Client(KeyValueCalls, DeprecatedAdmin):
     def __getstate__(self) -> dict[str, Any]:
         self._dispatcher.core.check_open()
         connected = ("_dispatcher", "_async", "_admin")
-        return {name: value for name, value in vars(self).items() if name not in connected and value is not self._admin}
+        return {name: value for name, value in vars(self).items() if name not in connected}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         from .dispatch.threads import ThreadDispatcher

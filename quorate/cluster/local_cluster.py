@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import cached_property, partial, wraps
+from functools import partial, wraps
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
@@ -18,20 +18,16 @@ from quorate.actors.machine_trial import try_snapshots
 from quorate.actors.metrics.metrics import Metrics
 from quorate.actors.runtime import background as background_thread
 from quorate.actors.runtime.loop import run
-from quorate.actors.storage.backup_file import BackupFile
 from quorate.actors.storage.factories import DirectoryFactory, MemoryFactory
 from quorate.actors.storage.policy import SyncPolicy
 from quorate.actors.supervision.supervisor import MemberStatus
 from quorate.client.admin import ClusterAdmin
 from quorate.client.core import Core
-from quorate.client.deprecated import deprecated
 from quorate.client.dispatch import Dispatcher
 from quorate.client.dispatch.background import BackgroundDispatcher
 from quorate.client.store.calls import KeyValueCalls
-from quorate.raft.changes import Change
 from quorate.raft.config import Config
 from quorate.raft.errors import (
-    InvalidChange,
     InvalidConfig,
     UsageError,
 )
@@ -170,7 +166,7 @@ class LocalCluster(KeyValueCalls):
             for node in existing:
                 members.create(node.id, witness=node.is_witness, configuration=node.first)
             if not existing:
-                ids = [members.new_id() for _ in range(nodes)]
+                ids = [f"n{number}" for number in range(1, nodes + 1)]
                 voters = Configuration(tuple(ids), witnesses=tuple(ids[nodes - witnesses :]))
                 for id in ids:
                     members.create(id, witness=id in voters.witnesses, configuration=voters)
@@ -186,7 +182,7 @@ class LocalCluster(KeyValueCalls):
         super().__init__(self._dispatcher)
         self._admin = ClusterAdmin(self._dispatcher)
 
-    @cached_property  # unlike a property, this lets a subclass assign an attribute of the same name
+    @property
     def cluster(self) -> ClusterAdmin:
         """The administration API: membership, leadership and backups."""
         return self._admin
@@ -344,48 +340,3 @@ class LocalCluster(KeyValueCalls):
         """Undo every `partition` and `cut`."""
         self._links.check_open()
         self._nodes.network.heal()
-
-    # The 0.1 administration methods, which accept `Client`'s keyword `member` as well as their own `node`.
-
-    @deprecated("use cluster.add_member")
-    def add(  # noqa: D102
-        self,
-        node: str | None = None,
-        *,
-        learner: bool = False,
-        witness: bool = False,
-        priority: int = 0,
-        timeout: float = 5.0,
-        member: str | None = None,
-    ) -> str:
-        self._links.check_open()
-        id = node if member is None else member
-        id = self._nodes.new_id() if id is None else id
-        if id in self._nodes:
-            raise InvalidChange(id, "a node with this id already exists; omit the id, or remove that node first")
-        self._admin.add_member(id, learner=learner, witness=witness, priority=priority, timeout=timeout)
-        return id
-
-    @deprecated("use cluster.remove_member")
-    def remove(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self._admin.remove_member(self._links.member_id(node if member is None else member), timeout)
-
-    @deprecated("use cluster.promote_member")
-    def promote(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self._admin.promote_member(self._links.member_id(node if member is None else member), timeout)
-
-    @deprecated("use cluster.demote_member")
-    def demote(self, node: str | int | None = None, timeout: float = 5.0, *, member: str | int | None = None) -> None:  # noqa: D102
-        self._admin.demote_member(self._links.member_id(node if member is None else member), timeout)
-
-    @deprecated("use cluster.change_members")
-    def change(self, *changes: Change, timeout: float = 5.0) -> None:  # noqa: D102
-        self._admin.change_members(*changes, timeout=timeout)
-
-    @deprecated("use cluster.transfer_leadership")
-    def transfer(self, target: str | int | None = None, timeout: float = 5.0) -> str:  # noqa: D102
-        return self._admin.transfer_leadership(None if target is None else self._links.member_id(target), timeout)
-
-    @deprecated("use cluster.backup")
-    def backup(self, file: str | Path, timeout: float = 5.0, *, force: bool = False) -> BackupFile:  # noqa: D102
-        return self._admin.backup(file, timeout, force=force)

@@ -114,7 +114,6 @@ class LocalNodes:
         self._next_seed = secrets.randbits(30) if seed is None else seed
         self._nodes: dict[str, LocalNode] = {}
         self._may_flush = False  # whether `join` may still start syncing node storage
-        self._last_number = 0  # numeric suffix of the last generated id
 
     # Creating and removing nodes
 
@@ -141,14 +140,6 @@ class LocalNodes:
         if isinstance(node, str) and node in self._nodes:
             return node
         raise UnknownNode(node, ids)
-
-    def new_id(self) -> str:
-        """Return a node id that is unused and has never been returned before."""
-        while True:
-            self._last_number += 1
-            id = f"n{self._last_number}"
-            if id not in self._nodes:
-                return id
 
     def create(self, id: str, *, witness: bool, configuration: Configuration | None) -> None:
         """Create a node with its storage, which may hold data from an earlier run. The node is not started.

@@ -108,7 +108,7 @@ def test_cluster_activity_is_reflected_in_metrics(tmp_path):
 
         cluster.restart(follower)
         until(lambda: value(metrics.text(), "cluster_failure_tolerance", node=leader) == 1)
-        cluster.remove(follower, T)
+        cluster.cluster.remove_member(follower, T)
         assert f'node="{follower}"' not in metrics.text()
 
 

@@ -44,7 +44,7 @@ def test_foreign_directory_is_rejected_and_left_untouched(photos):
     before = files_in(photos)
     with LocalCluster(1, directory=photos.parent) as cluster:
         with pytest.raises(DirectoryInTheWay, match="it holds '2019'"):
-            cluster.add("photos", timeout=T)
+            cluster.cluster.add_member("photos", timeout=T)
         assert cluster.members == ("n1",)
     assert files_in(photos) == before
 
@@ -63,7 +63,7 @@ def test_id_that_escapes_the_directory_is_rejected(id, tmp_path):
     victim.mkdir()
     with LocalCluster(1, directory=tmp_path / "here") as cluster:
         with pytest.raises(InvalidConfig, match="name of a directory"):
-            cluster.add(id, timeout=T)
+            cluster.cluster.add_member(id, timeout=T)
         cluster.put("key", "value", timeout=T)
     assert victim.is_dir()
     assert sorted(path.name for path in tmp_path.rglob("*")) == sorted(
@@ -73,8 +73,8 @@ def test_id_that_escapes_the_directory_is_rejected(id, tmp_path):
 
 def test_ids_with_a_leading_dot_or_spaces_remain_valid(tmp_path):
     with LocalCluster(1, directory=tmp_path) as cluster:
-        cluster.add(".hidden", timeout=T)
-        cluster.add("with space", timeout=T)
+        cluster.cluster.add_member(".hidden", timeout=T)
+        cluster.cluster.add_member("with space", timeout=T)
         cluster.put("key", "value", timeout=T)
     with LocalCluster(1, directory=tmp_path) as cluster:
         assert cluster.members == (".hidden", "n1", "with space")
@@ -84,15 +84,15 @@ def test_ids_with_a_leading_dot_or_spaces_remain_valid(tmp_path):
 @pytest.mark.parametrize("sync", ["always", "never"])
 def test_removing_a_member_deletes_only_its_own_files(sync, tmp_path):
     with LocalCluster(2, directory=tmp_path, sync=sync) as cluster:
-        cluster.add("n3", timeout=T)
+        cluster.cluster.add_member("n3", timeout=T)
         for id in ("n2", "n3"):
             (tmp_path / id / "notes.part").write_text("mine")
         cluster.kill("n2")
         cluster.erase("n2")
         assert files_in(tmp_path / "n2") == {"notes.part": b"mine"}
-        cluster.remove("n2", T)
-        cluster.add("n2", timeout=T)
-        cluster.remove("n3", T)
+        cluster.cluster.remove_member("n2", T)
+        cluster.cluster.add_member("n2", timeout=T)
+        cluster.cluster.remove_member("n3", T)
         assert files_in(tmp_path / "n3") == {"notes.part": b"mine"}
     with LocalCluster(2, directory=tmp_path, sync=sync) as cluster:
         cluster.put("key", "value", timeout=T)
@@ -130,10 +130,10 @@ def test_directory_in_use_by_another_cluster_is_not_deleted(tmp_path):
     with LocalCluster(1, directory=tmp_path) as one:
         other = LocalCluster(1, directory=tmp_path / "elsewhere")
         with other:
-            one.add("n2", timeout=T)
+            one.cluster.add_member("n2", timeout=T)
             other._nodes._factory._directory = tmp_path
             with pytest.raises(DirectoryInUse):
-                other.add("n2", timeout=T)
+                other.cluster.add_member("n2", timeout=T)
         one.put("key", "value", timeout=T)
     with LocalCluster(directory=tmp_path) as one:
         assert one.get("key", timeout=T) == b"value"
@@ -144,7 +144,7 @@ def test_directory_of_a_different_member_is_not_deleted(tmp_path):
         DirectoryStorage(tmp_path / "n2", "other").load()
         before = files_in(tmp_path / "n2")
         with pytest.raises(WrongOwner):
-            cluster.add("n2", timeout=T)
+            cluster.cluster.add_member("n2", timeout=T)
         assert files_in(tmp_path / "n2") == before
 
 
@@ -152,13 +152,13 @@ def test_directory_of_a_different_member_is_not_deleted(tmp_path):
 def test_imported_member_directory_survives_failed_adds(tmp_path):
     with LocalCluster(1, directory=tmp_path / "cluster") as cluster:
         cluster.put("key", "value", timeout=T)
-        cluster.backup(tmp_path / "file")
+        cluster.cluster.backup(tmp_path / "file")
         prepared = tmp_path / "cluster" / "n4"
         import_snapshot(tmp_path / "file", prepared, "n4")
         identity = (prepared / "identity").read_bytes()
         cluster.kill("n1")
         with pytest.raises(Unavailable):
-            cluster.add("n4", timeout=0.1)
+            cluster.cluster.add_member("n4", timeout=0.1)
         assert cluster.members == ("n1",)
         assert (prepared / "identity").read_bytes() == identity
 
@@ -166,13 +166,13 @@ def test_imported_member_directory_survives_failed_adds(tmp_path):
         (prepared / "ballot").write_bytes(b"rot")
         before = files_in(prepared)
         with pytest.raises(DamagedStorage):
-            cluster.add("n4", timeout=0.1)
+            cluster.cluster.add_member("n4", timeout=0.1)
         assert files_in(prepared) == before
 
         (prepared / "ballot").write_bytes(ballot)
         cluster.restart("n1")
-        cluster.add("n4", timeout=T)
-        cluster.remove("n4", T)
+        cluster.cluster.add_member("n4", timeout=T)
+        cluster.cluster.remove_member("n4", T)
         assert not prepared.exists()
 
 
@@ -185,7 +185,7 @@ def test_directory_of_another_clusters_member_is_rejected_and_preserved(tmp_path
         (tmp_path / "other" / "n2").rename(tmp_path / "own" / "n2")
         before = files_in(tmp_path / "own" / "n2")
         with pytest.raises(DirectoryInTheWay):
-            cluster.add("n2", timeout=T)
+            cluster.cluster.add_member("n2", timeout=T)
         assert cluster.members == ("n1",)
         assert files_in(tmp_path / "own" / "n2") == before
 

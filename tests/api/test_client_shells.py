@@ -34,20 +34,4 @@ def test_local_cluster_accepts_the_argument_names_of_client():
     }
 
     # These arguments describe daemons on a network, which a local cluster does not have.
-    assert {name: names for name, names in missing.items() if names} == {
-        "add": {"address", "incarnation"},
-        "status": {"timeout", "cluster"},
-    }
-
-
-@pytest.mark.parametrize("keyword", ["member", "node"])
-def test_deprecated_local_cluster_methods_accept_old_and_new_keywords(keyword, recwarn):
-    with LocalCluster(1) as cluster:
-        assert cluster.add(**{keyword: "new"}, learner=True) == "new"
-        cluster.promote(**{keyword: "new"})
-        assert "new" in cluster.status()[0].raft.configuration.voters
-        cluster.demote(**{keyword: "new"})
-        assert "new" in cluster.status()[0].raft.configuration.learners
-        cluster.remove(**{keyword: "new"})
-        assert cluster.members == ("n1",)
-    assert not [each for each in recwarn if each.category is DeprecationWarning]
+    assert {name: names for name, names in missing.items() if names} == {"status": {"timeout", "cluster"}}

@@ -164,7 +164,8 @@ def test_calls_in_flight_at_close_have_an_unknown_outcome(front):
     written, read = front.run(close())
     assert type(written) is OutcomeUnknown
     assert type(read) is ClientClosed
-    for call in (lambda: front.put("k", "1"), lambda: front.get("k"), front.status, front.transfer):
+
+    for call in (lambda: front.put("k", "1"), lambda: front.get("k"), front.status, front.cluster.transfer_leadership):
         with pytest.raises(ClientClosed):
             call()
     assert "closed" in repr(front.client)
@@ -200,7 +201,7 @@ def test_unauthorized_keys_are_rejected_and_roles_are_enforced(tmp_path, closing
     alice = client_of("alice")
     alice.put("k", "1", timeout=30)
     with pytest.raises(Unauthorized):
-        alice.transfer()
+        alice.cluster.transfer_leadership()
     with pytest.raises(NotAdmitted):
         client_of("stranger").put("k", "2", timeout=30)
     with pytest.raises((NotAdmitted, Unavailable)):  # a node with another key cannot say why, and hangs up

@@ -78,7 +78,7 @@ def test_backup_is_consistent_under_concurrent_writes(kind, tmp_path, closing, m
     writer = gevent.spawn(write)
     until(lambda: written[0] >= 30)
     before = written[0]
-    made = client.backup(tmp_path / "backup")
+    made = client.cluster.backup(tmp_path / "backup")
     until(lambda: written[0] > before + 1)
     writer.kill()
 
@@ -102,14 +102,14 @@ def test_large_snapshot_is_downloaded_in_chunks(tmp_path, closing):
     client = closing(Client(node.port.address, machine=Large))
     sent = node.statistics.frames_sent
 
-    made = client.backup(tmp_path / "backup")
+    made = client.cluster.backup(tmp_path / "backup")
 
     assert content_of(made.file).endswith(Large.content)
     assert node.statistics.frames_sent - sent >= len(Large.content) // backups.PIECE_BYTES
     assert len(node.port._backups) == 0
     with pytest.raises(FileIsThere, match="overwrite it with force=True"):
-        client.backup(tmp_path / "backup")
-    assert client.backup(tmp_path / "backup", force=True).snapshot.index >= made.snapshot.index
+        client.cluster.backup(tmp_path / "backup")
+    assert client.cluster.backup(tmp_path / "backup", force=True).snapshot.index >= made.snapshot.index
 
 
 @pytest.mark.contract("D7")
@@ -225,18 +225,18 @@ def test_incomplete_backup_leaves_no_file(tmp_path, closing, monkeypatch):
     node = one_node(tmp_path, closing, machine=Failing)
     client = closing(Client(node.port.address, machine=Failing))
     with pytest.raises(NotAnswerable, match="ValueError: the other half is missing"):
-        client.backup(folder / "backup")
+        client.cluster.backup(folder / "backup")
     monkeypatch.setattr(backups, "extended", lambda fingerprint, data: 7)
     monkeypatch.setattr(Failing, "snapshot", lambda self: b"whole")
     with pytest.raises(BackupCutOff, match="the received data does not match the sender's fingerprint"):
-        client.backup(folder / "backup")
+        client.cluster.backup(folder / "backup")
     begin = backups.Backups.begin
     monkeypatch.setattr(backups.Backups, "begin", lambda self, _, reply: begin(self, b"another connection", reply))
     with pytest.raises(BackupCutOff, match="n1 did not send the whole backup: .*; try again"):
-        client.backup(folder / "backup")
+        client.cluster.backup(folder / "backup")
     monkeypatch.setattr(backups.Backups, "read", lambda *_: None)  # the next piece never comes
     with pytest.raises(gevent.Timeout), gevent.Timeout(0.2):
-        client.backup(folder / "backup")
+        client.cluster.backup(folder / "backup")
     assert list(folder.iterdir()) == []
 
 
@@ -244,12 +244,12 @@ def test_node_that_cannot_serve_a_backup_reports_why(tmp_path, closing, monkeypa
     node = one_node(tmp_path, closing, machine=Sums)
     client = closing(Client(node.port.address, machine=Sums))
     with pytest.raises(TakesNoSnapshots, match="Sums has no methods snapshot"):
-        client.backup(tmp_path / "backup")
+        client.cluster.backup(tmp_path / "backup")
 
     monkeypatch.setattr(client_port, "_OUT_OF_BAND_KINDS", ())  # as in older programs
     monkeypatch.delitem(client_codec._ARGUMENTS, client_codec.BACKUP)
     with pytest.raises(NotUnderstood, match="because it runs an older release than this client"):
-        client.backup(tmp_path / "backup")
+        client.cluster.backup(tmp_path / "backup")
 
 
 def test_backup_during_an_upgrade_uses_an_upgraded_member(tmp_path, closing, monkeypatch):
@@ -264,10 +264,10 @@ def test_backup_during_an_upgrade_uses_an_upgraded_member(tmp_path, closing, mon
 
     monkeypatch.setattr(client_port.ClientPort, "_back_up", old_or_new)
     client = closing(Client(endpoints_of(nodes)))
-    assert client.backup(tmp_path / "backup", 30).file.exists()
+    assert client.cluster.backup(tmp_path / "backup", 30).file.exists()
     upgraded.clear()
     with pytest.raises(NotUnderstood):
-        client.backup(tmp_path / "another", 30)
+        client.cluster.backup(tmp_path / "another", 30)
 
 
 def test_unfetched_backups_expire_and_free_their_slots(monkeypatch):

@@ -314,16 +314,16 @@ def test_client_follows_leadership_transfers(nodes, client):
     client.put("k", "0")
     for number in range(3):
         first = leading(nodes)
-        assert client.transfer() != first.id
+        assert client.cluster.transfer_leadership() != first.id
         client.put("k", str(number))
     leader = leading(nodes)
     leader.stop()
     client.put("k", "last")
     assert client.get("k") == b"last"
     target = next(node.id for node in nodes if node is not leader and node is not leading(nodes))
-    assert client.transfer(target) == target
+    assert client.cluster.transfer_leadership(target) == target
     with pytest.raises(TransferRefused):
-        client.transfer(target)
+        client.cluster.transfer_leadership(target)
 
 
 @pytest.mark.contract("C2")
@@ -407,16 +407,16 @@ def test_a_member_is_added_and_removed(nodes, client, tmp_path, closing):
 
     found = client.status_of(joining.port.address)
     assert found.node["configuration"]["voters"] == []
-    client.add("n4", joining.transport.address, int(found.node["incarnation"], 16))
+    client.cluster.add_member("n4", joining.transport.address, int(found.node["incarnation"], 16))
     until(lambda: dict(joining.machine.items()).get(b"k") == b"1")
-    client.demote("n4")
-    client.promote("n4")
-    client.change(Change("n4", LEARNER, priority=5))  # a voter would soon lead
+    client.cluster.demote_member("n4")
+    client.cluster.promote_member("n4")
+    client.cluster.change_members(Change("n4", LEARNER, priority=5))  # a voter would soon lead
     assert leading(nodes).status.configuration.priorities == {"n4": 5}
-    client.remove("n4")
+    client.cluster.remove_member("n4")
     assert "n4" not in leading(nodes).status.configuration.members
     with pytest.raises(InvalidChange):
-        client.add("n5", "127.0.0.1:9", 0)
+        client.cluster.add_member("n5", "127.0.0.1:9", 0)
 
 
 def test_endpoint_taken_over_by_another_cluster_is_not_used(nodes, blocking, tmp_path, closing):

@@ -50,7 +50,7 @@ def refusal_of(client, closing):
     for call in (
         lambda: client.get("k", LONG),
         lambda: client.put("k", "v", timeout=LONG),
-        lambda: client.remove("n1", LONG),
+        lambda: client.cluster.remove_member("n1", LONG),
     ):
         with pytest.raises(Unauthorized) as caught:
             call()

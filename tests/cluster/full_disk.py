@@ -64,7 +64,7 @@ def main(directory):
 
         write(1)
         if cluster.leader() != "n1":
-            cluster.transfer("n1")
+            cluster.cluster.transfer_leadership("n1")
         fill(small)
         steps = [seen(cluster)]
         while steps[-1]["leader"] == "n1" and written < 200:

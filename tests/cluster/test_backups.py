@@ -58,7 +58,7 @@ def test_backup_contains_all_acknowledged_writes_despite_concurrent_writes(tmp_p
             if number == 2:
                 cluster.kill(cluster.wait_for_leader(T))
             before = dict(acknowledged)
-            backups.append((cluster.backup(tmp_path / f"{number}.backup", T), before))
+            backups.append((cluster.cluster.backup(tmp_path / f"{number}.backup", T), before))
         after = dict(acknowledged)
         gevent.killall(writers)
     assert sum(after.values()) > 20
@@ -82,12 +82,12 @@ def test_partitioned_member_cannot_serve_a_backup(tmp_path):
         cut_off = cluster.wait_for_leader(T)
         cluster.partition([cut_off], others(cluster, cut_off))
         cluster.put("key", "new", timeout=T)
-        written = cluster.backup(tmp_path / "backup", T)
+        written = cluster.cluster.backup(tmp_path / "backup", T)
         cluster.heal()
         for member in others(cluster, cut_off):
             cluster.kill(member)
         with pytest.raises(Unavailable, match="no node served the read within 0.3 s"):
-            cluster.backup(tmp_path / "none", 0.3)
+            cluster.cluster.backup(tmp_path / "none", 0.3)
     assert not (tmp_path / "none").exists()
     restore(written.file, tmp_path / "new", {"a": ""})
     with LocalCluster(directory=tmp_path / "new") as cluster:
@@ -101,7 +101,7 @@ def test_command_retried_across_a_restore_is_applied_once(tmp_path):
         command = in_session(session, 1, 1, kv_commands.cas(b"key", None, b"first"))
         reply = cluster._core.requester.call(partial(Propose, command), T)
         cluster.put("key", "second", timeout=T)
-        written = cluster.backup(tmp_path / "backup")
+        written = cluster.cluster.backup(tmp_path / "backup")
         later = cluster._core.requester.call(partial(Propose, register()), T).value
     restore(written.file, tmp_path / "new", THREE)
 
@@ -118,10 +118,10 @@ def test_command_retried_across_a_restore_is_applied_once(tmp_path):
 def test_index_and_term_never_decrease_across_a_restore(tmp_path):
     with LocalCluster(3, directory=tmp_path / "old") as cluster:
         cluster.put("key", "value", timeout=T)
-        written = cluster.backup(tmp_path / "backup")
+        written = cluster.cluster.backup(tmp_path / "backup")
         for _ in range(3):
             cluster.put("key", "later", timeout=T)
-            cluster.transfer(timeout=T)
+            cluster.cluster.transfer_leadership(timeout=T)
         old = leader_status(cluster)
     began = restore(written.file, tmp_path / "new", THREE)
     assert (began.index, began.term) == (written.snapshot.index + SKIPPED, written.snapshot.term + SKIPPED)
@@ -140,7 +140,7 @@ def test_members_of_the_old_cluster_are_refused(tmp_path):
     with LocalCluster(4, directory=tmp_path / "old") as cluster:
         cluster.put("key", "old", timeout=T)
         until(lambda: level(cluster))
-        written = cluster.backup(tmp_path / "backup")
+        written = cluster.cluster.backup(tmp_path / "backup")
         cluster.put("key", "lost", timeout=T)
     restore(written.file, tmp_path / "new", THREE)
     # One comes back under the id of a member of the new cluster, one under an id that is new to it.
@@ -152,7 +152,7 @@ def test_members_of_the_old_cluster_are_refused(tmp_path):
         cluster.put("key", "new", timeout=T)
         shutil.copytree(tmp_path / "old" / "n4", tmp_path / "new" / "n4")
         with pytest.raises((NotCaughtUp, OutcomeUnknown)):
-            cluster.add("n4", timeout=1.5)
+            cluster.cluster.add_member("n4", timeout=1.5)
         cluster.sleep(1.0)
         for member in ("n3", "n4"):
             assert cluster.machine(member).items() == []  # they restart, and hear from nobody how far to apply
@@ -164,13 +164,13 @@ def test_members_of_the_old_cluster_are_refused(tmp_path):
 def test_restored_cluster_can_add_members_and_take_backups(tmp_path):
     with LocalCluster(1) as cluster:
         cluster.put("key", "value", timeout=T)
-        cluster.backup(tmp_path / "backup")
+        cluster.cluster.backup(tmp_path / "backup")
     restore(tmp_path / "backup", tmp_path / "new", {"n1": "", "x": ""})
     with LocalCluster(directory=tmp_path / "new") as cluster:
-        assert cluster.add(timeout=T) == "n2"
-        cluster.add(witness=True, timeout=T)
+        cluster.cluster.add_member("n2", timeout=T)
+        cluster.cluster.add_member("n3", witness=True, timeout=T)
         assert cluster.machine("n2").items() == [(b"key", b"value")]
-        cluster.backup(tmp_path / "backup", T, force=True)
+        cluster.cluster.backup(tmp_path / "backup", T, force=True)
     restore(tmp_path / "backup", tmp_path / "newer", {"n1": ""})
     with LocalCluster(directory=tmp_path / "newer") as cluster:
         assert cluster.members == ("n1",)
@@ -190,7 +190,7 @@ def test_event_loop_keeps_running_during_a_large_backup(tmp_path):
         # A greenlet that did nothing but count would leave the thread that writes hardly a moment.
         rounds = gevent.get_hub().loop.check(ref=False)
         rounds.start(count)
-        written = cluster.backup(tmp_path / "backup", T)
+        written = cluster.cluster.backup(tmp_path / "backup", T)
         rounds.close()
         pieces = written.size_bytes // PIECE_BYTES
         assert pieces > 400
@@ -216,23 +216,23 @@ def test_backup_file_is_written_atomically(tmp_path):
         cluster.propose(b"", T)
         cluster.machine("n1").fails = True
         with pytest.raises(ValueError, match="no more"):
-            cluster.backup(tmp_path / "backup")
+            cluster.cluster.backup(tmp_path / "backup")
         assert list(tmp_path.iterdir()) == []
         cluster.machine("n1").fails = False
-        file = cluster.backup(tmp_path / "backup").file
+        file = cluster.cluster.backup(tmp_path / "backup").file
         assert list(tmp_path.iterdir()) == [file]
         content = file.read_bytes()
         with pytest.raises(FileIsThere, match="backup already exists: choose another file"):
-            cluster.backup(file)
+            cluster.cluster.backup(file)
         cluster.machine("n1").fails = True
         with pytest.raises(ValueError, match="no more"):
-            cluster.backup(file, force=True)
+            cluster.cluster.backup(file, force=True)
         assert file.read_bytes() == content
         with pytest.raises(FileNotFoundError):
-            cluster.backup(tmp_path / "no" / "folder")
+            cluster.cluster.backup(tmp_path / "no" / "folder")
         assert cluster.propose(b"", T) is None
     with pytest.raises(ClusterClosed):
-        cluster.backup(tmp_path / "late")
+        cluster.cluster.backup(tmp_path / "late")
     assert list(tmp_path.iterdir()) == [file]
 
 
@@ -242,7 +242,7 @@ def test_a_machine_without_snapshots_cannot_be_backed_up(tmp_path):
             return None
 
     with LocalCluster(1, machine=Machine) as cluster, pytest.raises(TakesNoSnapshots, match="Machine has no methods"):
-        cluster.backup(tmp_path / "backup")
+        cluster.cluster.backup(tmp_path / "backup")
 
 
 def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
@@ -250,10 +250,10 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
     with LocalCluster(3, directory=tmp_path / "data", watch=events.append) as cluster:
         for number in range(50):
             cluster.put(str(number), "value", timeout=T)
-        cluster.backup(tmp_path / "backup", T)
+        cluster.cluster.backup(tmp_path / "backup", T)
         cluster.put("later", "value", timeout=T)
         taken = import_snapshot(tmp_path / "backup", tmp_path / "data" / "n4", "n4")
-        cluster.add("n4", timeout=T)
+        cluster.cluster.add_member("n4", timeout=T)
         until(lambda: level(cluster))
 
         assert cluster.machine("n4").items() == cluster.machine("n1").items()
@@ -271,7 +271,7 @@ def test_member_seeded_from_a_snapshot_is_sent_the_remaining_log(tmp_path):
 def test_snapshot_import_rejects_the_id_of_an_existing_member(tmp_path):
     with LocalCluster(1, directory=tmp_path / "data") as cluster:
         cluster.put("key", "value", timeout=T)
-        cluster.backup(tmp_path / "backup", T)
+        cluster.cluster.backup(tmp_path / "backup", T)
     # As n1, alone, it would go on by itself: the same cluster twice, with two histories.
     with pytest.raises(NotImportable, match="'n1' is a member in this snapshot"):
         import_snapshot(tmp_path / "backup", tmp_path / "copy" / "n1", "n1")
@@ -283,14 +283,14 @@ def test_member_seeded_from_another_clusters_snapshot_is_rejected(tmp_path, monk
     for name in ("one", "other"):
         with LocalCluster(1, directory=tmp_path / name) as cluster:
             cluster.put("key", name, timeout=T)
-            cluster.backup(tmp_path / f"{name}.backup", T)
+            cluster.cluster.backup(tmp_path / f"{name}.backup", T)
     with LocalCluster(directory=tmp_path / "one") as cluster:
         import_snapshot(tmp_path / "other.backup", tmp_path / "one" / "n2", "n2")
         with pytest.raises(DirectoryInTheWay):
-            cluster.add("n2", timeout=1.5)
+            cluster.cluster.add_member("n2", timeout=1.5)
         monkeypatch.setattr(factories, "check_joins", lambda *_: None)  # the members refuse it, too
         with pytest.raises((NotCaughtUp, OutcomeUnknown)):
-            cluster.add("n2", timeout=1.5)
+            cluster.cluster.add_member("n2", timeout=1.5)
         assert cluster.machine("n2").items() == [(b"key", b"other")]
         assert cluster.get("key", T) == b"one"
 
@@ -315,7 +315,7 @@ def test_backup_must_be_called_from_the_clusters_thread(tmp_path):
 
         def elsewhere():
             try:
-                cluster.backup(tmp_path / "backup")
+                cluster.cluster.backup(tmp_path / "backup")
             except WrongThread as error:
                 raised.append(error)
 
@@ -329,7 +329,7 @@ def test_backup_must_be_called_from_the_clusters_thread(tmp_path):
 def test_backup_reports_its_metadata(tmp_path):
     with LocalCluster(2) as cluster:
         cluster.put("key", "value", timeout=T)
-        written = cluster.backup(str(tmp_path / "backup"), T)
+        written = cluster.cluster.backup(str(tmp_path / "backup"), T)
         status = leader_status(cluster)
     with opened_backup(tmp_path / "backup") as file:
         assert (file.snapshot, file.size) == (written.snapshot, written.size_bytes)

@@ -92,11 +92,12 @@ def test_failed_node_leaves_no_clean_shutdown_marker(tmp_path):
 def test_members_and_witnesses_survive_a_restart(tmp_path):
     with LocalCluster(3, witnesses=1, directory=tmp_path) as cluster:
         cluster.put("key", "value")
-        added = cluster.add()
+        added = "n4"
+        cluster.cluster.add_member(added)
     with LocalCluster(3, directory=tmp_path) as cluster:
         assert cluster.members == ("n1", "n2", "n3", added)
         assert cluster.get("key") == b"value"
-        cluster.remove(added)
+        cluster.cluster.remove_member(added)
     assert not (tmp_path / added).exists()
 
 
@@ -195,8 +196,8 @@ def test_restarted_no_sync_node_is_rejected_until_re_added(tmp_path):
         assert cluster.get("key", timeout=T) == b"value"
         assert raft_status(cluster, "n2").last_index == 0
 
-        cluster.remove("n2", T)
-        cluster.add("n2", timeout=T)
+        cluster.cluster.remove_member("n2", T)
+        cluster.cluster.add_member("n2", timeout=T)
         until(lambda: level(cluster))
         assert "n2" in voters(cluster)
         assert cluster.machine("n2").items() == cluster.machine("n1").items()
@@ -218,7 +219,7 @@ def test_restarted_sole_no_sync_member_does_not_bootstrap_a_new_cluster(tmp_path
 def test_no_sync_cluster_starts_empty_in_an_existing_directory(tmp_path):
     with LocalCluster(2, directory=tmp_path, sync="never") as cluster:
         cluster.put("key", "value", timeout=T)
-        cluster.add("n3", timeout=T)
+        cluster.cluster.add_member("n3", timeout=T)
         with pytest.raises(DirectoryInUse):
             LocalCluster(2, directory=tmp_path, sync="never")
         assert cluster.get("key", timeout=T) == b"value"
@@ -234,7 +235,7 @@ def lose_the_newest_entries(cluster, directory, losses):
     until(lambda: level(cluster))
     leader = cluster.wait_for_leader(T)
     if leader == "n2":
-        cluster.transfer("n1", T)
+        cluster.cluster.transfer_leadership("n1", T)
     cluster.put("key", "second", timeout=T)
     until(lambda: level(cluster))
     gevent.sleep(1.5)  # who is idle writes down how far it is durable
@@ -280,8 +281,8 @@ def test_node_that_lost_synced_entries_must_be_replaced(tmp_path):
         until(lambda: cluster.status()[1].refused is not None)
         (status,) = [each for each in leader_status(cluster).followers if each.id == "n2"]
         assert status.has_lost
-        cluster.remove("n2", T)
-        cluster.add("n2", timeout=T)
+        cluster.cluster.remove_member("n2", T)
+        cluster.cluster.add_member("n2", timeout=T)
         until(lambda: level(cluster))
         assert cluster.machine("n2").items() == cluster.machine("n1").items()
 

@@ -80,10 +80,10 @@ def test_backup_and_restore_report_the_machines_exception(tmp_path, logged):
 
     with LocalCluster(1, machine=Numbered) as cluster:
         cluster.propose(b"add washing", T)
-        cluster.backup(tmp_path / "backup", T)
+        cluster.cluster.backup(tmp_path / "backup", T)
         Numbered.is_broken = True
         with pytest.raises(ValueError, match="none today"):
-            cluster.backup(tmp_path / "another", T)
+            cluster.cluster.backup(tmp_path / "another", T)
         assert cluster.propose(b"add drying", T) == 2
 
     with pytest.raises(MachineFailed, match=r"ValueError: none today \(\S+ in snapshot\); specify the state machine"):

@@ -135,7 +135,7 @@ def test_rollback_works_until_every_replica_has_the_machine(settings):
         for third in (KeyValue, Misnamed):
             cluster.deploy(Visits, "n1", "n2")
             cluster.deploy(third, "n3")
-            cluster.transfer("n1", T)
+            cluster.cluster.transfer_leadership("n1", T)
             with pytest.raises(NeedsVersion):
                 Visits.on(cluster).visit()
             cluster.sleep(8)  # long enough for a comparison of the states
@@ -167,12 +167,12 @@ def test_new_members_join_before_and_after():
     with Deployed(1, seed=0) as cluster:
         fill(cluster)
         cluster.release = Visits
-        cluster.add(timeout=T)
+        cluster.cluster.add_member("n2", timeout=T)
         cluster.check_replicas()
         cluster.deploy(Visits, "n1")
         until(cluster.has_machine)
         cluster.sleep(1)
-        cluster.add(timeout=T)
+        cluster.cluster.add_member("n3", timeout=T)
         fill(cluster)
         cluster.check_replicas()
 
@@ -223,7 +223,7 @@ def test_restore_advances_the_revisions(tmp_path, is_added, named):
         if is_added:
             cluster.deploy(Visits, "n1")
             until(cluster.has_machine)
-        cluster.backup(tmp_path / "backup")
+        cluster.cluster.backup(tmp_path / "backup")
         lost = cluster.put_item("lost", "value")
 
     restore(tmp_path / "backup", tmp_path / "data", {"n1": ""}, machine=named)

@@ -112,7 +112,7 @@ def test_watch_survives_a_kill_partition_or_leader_change(cluster):
     cluster.partition([cut_off])
     cluster.put("2", "", timeout=20)
     cluster.heal()
-    cluster.transfer(timeout=20)
+    cluster.cluster.transfer_leadership(timeout=20)
     cluster.put("3", "", timeout=20)
 
     until(lambda: watch.revision >= 6, timeout=20)
@@ -130,7 +130,8 @@ def test_member_that_installed_a_snapshot_serves_watches_from_earlier_revisions(
             with cluster.batch(20) as batch:
                 for _ in range(10):
                     batch.put("k", str(number))
-        added = cluster.add(timeout=20)
+        added = "n4"
+        cluster.cluster.add_member(added, timeout=20)
         until(lambda: cluster.machine(added).revision == begin + 590, timeout=20)
 
         assert "SnapshotInstalled" in installed

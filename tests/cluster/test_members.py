@@ -34,8 +34,8 @@ QUICK = Config(election_timeout_ms=100, heartbeat_interval_ms=20)
 def test_a_cluster_grows_under_writes():
     with LocalCluster(1) as cluster:
         cluster.put("key", "0", timeout=T)
-        for number, expected in ((1, "n2"), (2, "n3")):
-            assert cluster.add(timeout=T) == expected
+        for number, id in ((1, "n2"), (2, "n3")):
+            cluster.cluster.add_member(id, timeout=T)
             cluster.put("key", str(number), timeout=T)
 
         until(lambda: voters(cluster) == ("n1", "n2", "n3"))
@@ -53,7 +53,7 @@ def test_add_returns_once_the_new_voter_has_caught_up():
     with LocalCluster(1, watch=events.append) as cluster:
         for number in range(50):
             cluster.put(f"key {number}", "value", timeout=T)
-        cluster.add(timeout=T)
+        cluster.cluster.add_member("n2", timeout=T)
 
         assert voters(cluster) == ("n1", "n2")
         seen = [event.configuration for event in events if isinstance(event, ConfigurationChanged)]
@@ -66,7 +66,7 @@ def test_add_returns_once_the_new_voter_has_caught_up():
 @pytest.mark.contract("M4")
 def test_learner_does_not_count_for_quorum_until_promoted():
     with LocalCluster(1) as cluster:
-        assert cluster.add(learner=True, timeout=T) == "n2"
+        cluster.cluster.add_member("n2", learner=True, timeout=T)
         cluster.put("key", "1", timeout=T)
         until(lambda: level(cluster))
         assert [raft_status(cluster, node).learner for node in ("n1", "n2")] == [False, True]
@@ -75,7 +75,7 @@ def test_learner_does_not_count_for_quorum_until_promoted():
         cluster.kill("n2")
         cluster.put("key", "2", timeout=T)
         cluster.restart("n2")
-        cluster.promote("n2", T)
+        cluster.cluster.promote_member("n2", T)
 
         until(lambda: voters(cluster) == ("n1", "n2"))
         cluster.kill("n2")
@@ -90,31 +90,27 @@ def test_lagging_member_stays_a_learner_and_can_be_promoted_later():
         cluster._nodes.network.cut("n1", "n2")
 
         with pytest.raises(NotCaughtUp, match="n2 is not catching up"):
-            cluster.add(timeout=T)
+            cluster.cluster.add_member("n2", timeout=T)
 
         assert leader_status(cluster).configuration.learners == ("n2",)
         cluster.heal()
         until(lambda: level(cluster))
-        cluster.promote("n2", T)
+        cluster.cluster.promote_member("n2", T)
         until(lambda: voters(cluster) == ("n1", "n2"))
 
 
 def test_node_can_be_added_with_an_explicit_id_and_priority():
     with LocalCluster(1) as cluster:
-        assert cluster.add("spare", priority=5, timeout=T) == "spare"
+        cluster.cluster.add_member("spare", priority=5, timeout=T)
         until(lambda: voters(cluster) == ("n1", "spare"))
         until(lambda: cluster.leader() == "spare")  # wanted more, so it is handed leadership
         assert cluster.members == ("n1", "spare")
-        with pytest.raises(
-            InvalidChange, match="a node with this id already exists; omit the id, or remove that node first"
-        ):
-            cluster.add("n1")
 
 
 def test_joined_node_restarts_with_its_stored_state():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", timeout=T)
-        cluster.add(timeout=T)
+        cluster.cluster.add_member("n2", timeout=T)
         until(lambda: level(cluster))
         cluster.kill("n2")
         cluster.kill("n1")
@@ -134,7 +130,7 @@ def test_removed_leader_transfers_leadership_and_leaves_the_cluster(cluster):
     cluster.put("key", "1", timeout=T)
     leader = cluster.wait_for_leader(T)
 
-    cluster.remove(leader, T)
+    cluster.cluster.remove_member(leader, T)
 
     assert leader not in cluster.members
     with pytest.raises(UnknownNode):
@@ -151,7 +147,7 @@ def test_down_node_can_be_removed_and_the_quorum_shrinks(cluster):
     gone, left = others(cluster, leader)
     cluster.kill(gone)
 
-    cluster.remove(gone, T)
+    cluster.cluster.remove_member(gone, T)
 
     assert set(cluster.members) == {leader, left}
     cluster.put("key", "1", timeout=T)
@@ -161,9 +157,9 @@ def test_down_node_can_be_removed_and_the_quorum_shrinks(cluster):
 def test_last_voter_cannot_be_removed():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", timeout=T)
-        cluster.add(learner=True, timeout=T)
+        cluster.cluster.add_member("n2", learner=True, timeout=T)
 
-        for leave in (cluster.remove, cluster.demote):
+        for leave in (cluster.cluster.remove_member, cluster.cluster.demote_member):
             with pytest.raises(LastVoter):
                 leave("n1", T)
         assert cluster.members == ("n1", "n2")
@@ -174,18 +170,11 @@ def test_a_voter_can_be_demoted_and_promoted_again(cluster):
     leader = cluster.wait_for_leader(T)
     other = others(cluster, leader)[0]
 
-    cluster.demote(other, T)
+    cluster.cluster.demote_member(other, T)
     assert leader_status(cluster).configuration.learners == (other,)
-    cluster.promote(other, T)
+    cluster.cluster.promote_member(other, T)
 
     until(lambda: voters(cluster) == ("n1", "n2", "n3"))
-
-
-def test_ids_are_not_reused(cluster):
-    cluster.remove("n3", T)
-
-    assert cluster.add(timeout=T) == "n4"
-    assert cluster.members == ("n1", "n2", "n4")
 
 
 # Several at once
@@ -199,7 +188,7 @@ def test_joint_consensus_replaces_most_members_at_once():
         leader = cluster.wait_for_leader(T)
         old = others(cluster, leader)
 
-        cluster.change(
+        cluster.cluster.change_members(
             *[Change(node, VOTER) for node in ("n4", "n5")], *[Change(node, REMOVED) for node in old], timeout=T
         )
 
@@ -217,7 +206,7 @@ def test_each_add_returns_once_its_node_is_a_voter():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", timeout=T)
         for members in (("n1", "n2"), ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4")):
-            cluster.add(timeout=T)
+            cluster.cluster.add_member(members[-1], timeout=T)
             assert voters(cluster) == members
 
 
@@ -225,10 +214,10 @@ def test_each_add_returns_once_its_node_is_a_voter():
 def test_concurrent_membership_changes_are_serialized():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", timeout=T)
-        adding = [gevent.spawn(cluster.add, timeout=T) for _ in range(4)]
+        adding = [gevent.spawn(cluster.cluster.add_member, id, timeout=T) for id in ("n2", "n3", "n4", "n5")]
         gevent.joinall(adding, timeout=T, raise_error=True)
 
-        assert sorted(greenlet.value for greenlet in adding) == ["n2", "n3", "n4", "n5"]
+        assert all(greenlet.successful() for greenlet in adding)
         until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4", "n5"))
 
 
@@ -237,13 +226,13 @@ def test_change_completes_despite_a_leader_crash(cluster):
     leader = cluster.wait_for_leader(T)
     for other in others(cluster, leader):
         cluster.cut(other, leader)  # the change reaches the leader's log, and what it is told comes to nothing
-    adding = gevent.spawn(cluster.add, timeout=T)
+    adding = gevent.spawn(cluster.cluster.add_member, "n4", timeout=T)
     until(lambda: raft_status(cluster, leader).configuration.learners == ("n4",))
 
     cluster.kill(leader)
     cluster.heal()
 
-    assert adding.get(timeout=T) == "n4"
+    adding.get(timeout=T)
     until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
 
 
@@ -255,7 +244,7 @@ def test_rejected_change_leaves_no_node_behind(cluster):
         cluster.kill(node)
 
     with pytest.raises(Unavailable, match="no leader accepted the request"):
-        cluster.add(timeout=0.1)
+        cluster.cluster.add_member("n4", timeout=0.1)
     assert cluster.members == ("n1", "n2", "n3")
 
 
@@ -266,11 +255,11 @@ def test_in_doubt_add_raises_outcome_unknown_and_keeps_the_new_node_running(clus
     for other in others(cluster, leader):
         cluster.cut(leader, other)
     with pytest.raises(OutcomeUnknown):
-        cluster.add(timeout=0.1)
+        cluster.cluster.add_member("n4", timeout=0.1)
     assert cluster.members == ("n1", "n2", "n3", "n4")
 
     cluster.heal()
-    cluster.promote("n4", T)  # asks for the same again; what is in effect already changes nothing
+    cluster.cluster.promote_member("n4", T)  # asks for the same again; what is in effect already changes nothing
 
     until(lambda: voters(cluster) == ("n1", "n2", "n3", "n4"))
 
@@ -278,14 +267,14 @@ def test_in_doubt_add_raises_outcome_unknown_and_keeps_the_new_node_running(clus
 def test_number_of_nodes_is_limited():
     with LocalCluster(9) as cluster:
         with pytest.raises(NoMoreNodes, match="a local cluster has at most 9 nodes; remove one first"):
-            cluster.add(timeout=T)
+            cluster.cluster.add_member("n10", timeout=T)
         assert len(cluster.members) == 9
 
 
 @pytest.mark.parametrize("id", ["", "x" * 65, 7, None, b"n4"])
 def test_id_must_be_a_short_string(cluster, id):
     with pytest.raises(InvalidConfig, match="node is .* a string of 1 to 64 characters"):
-        cluster.change(Change(id, VOTER), timeout=T)
+        cluster.cluster.change_members(Change(id, VOTER), timeout=T)
     assert cluster.members == ("n1", "n2", "n3")
 
 
@@ -302,9 +291,11 @@ def test_invalid_changes_raise_specific_errors_and_have_no_effect(cluster):
         ([*witnesses, *learners], WitnessMajority),
     ):
         with pytest.raises(error):
-            cluster.change(*wrong, timeout=T)
+            cluster.cluster.change_members(*wrong, timeout=T)
         assert cluster.members == ("n1", "n2", "n3")
-    for method in (cluster.remove, cluster.promote, cluster.demote, cluster.stop, cluster.erase, cluster.transfer):
+    admin = cluster.cluster
+    by_id = (admin.remove_member, admin.promote_member, admin.demote_member, admin.transfer_leadership)
+    for method in (*by_id, cluster.stop, cluster.erase):
         with pytest.raises(UnknownNode):
             method("n4")
 
@@ -329,11 +320,11 @@ def test_wiped_node_is_rejected_until_re_added(cluster):
     assert status().state.startswith("refused by n")
     assert len(cluster.machine(empty)) == 0
     with pytest.raises(InvalidChange, match="its id is bound to incarnation"):
-        cluster.promote(empty, T)
+        cluster.cluster.promote_member(empty, T)
     cluster.put("key", "2", timeout=T)
 
-    cluster.remove(empty, T)
-    cluster.add(empty, timeout=T)
+    cluster.cluster.remove_member(empty, T)
+    cluster.cluster.add_member(empty, timeout=T)
 
     until(lambda: voters(cluster) == ("n1", "n2", "n3"))
     until(lambda: level(cluster))

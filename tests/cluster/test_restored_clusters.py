@@ -36,7 +36,7 @@ def backed_up(tmp_path, work=lambda cluster: None, lost=lambda cluster: None, ma
     """Makes a backup of a cluster that then goes on and is lost; returns the file and what both functions return."""
     with LocalCluster(1, **({} if machine is None else {"machine": machine})) as cluster:
         done = work(cluster)
-        cluster.backup(tmp_path / "backup", T)
+        cluster.cluster.backup(tmp_path / "backup", T)
         return tmp_path / "backup", done, lost(cluster)
 
 
@@ -98,7 +98,7 @@ def test_tokens_and_lease_ids_increase_after_restoring_any_backup(how, tmp_path)
     for day in ("sunday", "monday"):
         with LocalCluster(1, directory=tmp_path / "lost") as cluster:
             numbers = draw(cluster)
-            cluster.backup(tmp_path / f"{day}.backup", T)
+            cluster.cluster.backup(tmp_path / f"{day}.backup", T)
         shutil.copytree(tmp_path / "lost" / "n1", tmp_path / day)
 
     for attempt, day in enumerate(("monday", "sunday", "sunday")):

@@ -38,7 +38,7 @@ def test_leadership_moves_to_the_target_while_a_client_writes(cluster):
     writer = gevent.spawn(write)
     for _ in range(6):
         target = others(cluster, cluster.wait_for_leader(T))[0]
-        assert cluster.transfer(target, T) == target
+        assert cluster.cluster.transfer_leadership(target, T) == target
         until(lambda target=target: cluster.leader() == target)
         moved.append(target)
     writer.get(timeout=T)
@@ -52,23 +52,24 @@ def test_leader_picks_a_target_if_none_is_given(cluster):
     cluster.put("key", "1", timeout=T)
     until(lambda: level(cluster))
 
-    assert cluster.transfer(timeout=T) in others(cluster, leader)
+    assert cluster.cluster.transfer_leadership(timeout=T) in others(cluster, leader)
 
 
 def test_transfer_to_the_leader_or_an_ineligible_member_is_rejected(cluster):
     leader = cluster.wait_for_leader(T)
     with pytest.raises(TransferRefused, match="it is already leader"):
-        cluster.transfer(leader, T)
-    learner = cluster.add(learner=True, timeout=T)
+        cluster.cluster.transfer_leadership(leader, T)
+    learner = "n4"
+    cluster.cluster.add_member(learner, learner=True, timeout=T)
     with pytest.raises(TransferRefused, match="it is not a voter with a state machine"):
-        cluster.transfer(learner, T)
+        cluster.cluster.transfer_leadership(learner, T)
 
 
 def test_single_node_has_no_transfer_target():
     with LocalCluster(1) as cluster:
         cluster.put("key", "1", timeout=T)
         with pytest.raises(TransferRefused, match="no other full voter is reachable"):
-            cluster.transfer(timeout=T)
+            cluster.cluster.transfer_leadership(timeout=T)
         cluster.put("key", "2", timeout=T)
 
 
@@ -77,7 +78,7 @@ def test_leader_stays_if_the_target_does_not_take_over(cluster):
     leader = cluster.wait_for_leader(T)
     target = others(cluster, leader)[0]
     cluster.kill(target)
-    moving = gevent.spawn(cluster.transfer, target, T)
+    moving = gevent.spawn(cluster.cluster.transfer_leadership, target, T)
     until(lambda: raft_status(cluster, leader).transfer == target)
     waiting = gevent.spawn(cluster.put, "key", "2", timeout=T)  # refused meanwhile, and tried again
 
@@ -95,7 +96,7 @@ def test_leader_crash_during_a_transfer_gives_outcome_unknown(cluster):
     leader = cluster.wait_for_leader(T)
     target = others(cluster, leader)[0]
     cluster.kill(target)
-    moving = gevent.spawn(cluster.transfer, target, T)
+    moving = gevent.spawn(cluster.cluster.transfer_leadership, target, T)
     until(lambda: raft_status(cluster, leader).transfer == target)
 
     cluster.kill(leader)
@@ -109,7 +110,7 @@ def test_transfer_fails_without_a_leader(cluster):
         cluster.kill(node)
 
     with pytest.raises(Unavailable, match="no leader accepted the request"):
-        cluster.transfer(timeout=0.1)
+        cluster.cluster.transfer_leadership(timeout=0.1)
 
 
 def test_queued_transfer_is_rejected_when_the_node_stops(cluster):
@@ -135,7 +136,9 @@ def test_follower_reports_the_leader_and_its_address(cluster):
 
     until(lambda: raft_status(cluster, follower).leader == leader)
     assert (refusal().leader, refusal().address) == (leader, None)
-    cluster.change(*[Change(node, VOTER, f"{node}.example:7000") for node in cluster.members], timeout=T)
+    cluster.cluster.change_members(
+        *[Change(node, VOTER, f"{node}.example:7000") for node in cluster.members], timeout=T
+    )
     until(lambda: level(cluster))
 
     assert (refusal().leader, refusal().address) == (leader, f"{leader}.example:7000")

@@ -50,27 +50,28 @@ def test_a_witness_serves_no_reads_and_never_leads(cluster):
     with pytest.raises(Unavailable, match="this node has no state machine"):
         cluster.get_stale("key", 0.1, node="n3")
     with pytest.raises(TransferRefused, match="it is not a voter with a state machine"):
-        cluster.transfer("n3", T)
+        cluster.cluster.transfer_leadership("n3", T)
 
 
 def test_added_witness_remains_a_witness():
     with LocalCluster(2) as cluster:
         cluster.put("key", "1", timeout=T)
-        witness = cluster.add(witness=True, timeout=T)
+        witness = "n3"
+        cluster.cluster.add_member(witness, witness=True, timeout=T)
         until(lambda: voters(cluster) == ("n1", "n2", witness))
         assert leader_status(cluster).configuration.witnesses == (witness,)
 
         cluster.kill(witness)
         cluster.restart(witness)
-        cluster.demote(witness, T)
+        cluster.cluster.demote_member(witness, T)
         assert cluster.machine(witness) is None
-        cluster.remove(witness, T)
+        cluster.cluster.remove_member(witness, T)
         assert cluster.members == ("n1", "n2")
 
 
 def test_witness_cannot_become_a_full_member(cluster):
     with pytest.raises(InvalidChange, match="a witness cannot become a full member"):
-        cluster.change(Change("n3", VOTER, witness=False), timeout=T)
+        cluster.cluster.change_members(Change("n3", VOTER, witness=False), timeout=T)
 
 
 @pytest.mark.parametrize(("nodes", "witnesses"), [(1, 1), (3, 2), (4, 3), (3, -1), (3, "1"), (3, True)])

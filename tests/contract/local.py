@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from functools import partial
+from itertools import count
 
 import gevent
 
@@ -37,17 +38,17 @@ class RealTime:
 
 
 def open_session(client):
-    """Opens a session, by an `actors.client.Client`."""
+    """Opens a session, through a `Requester`."""
     return run(client.ask(partial(Propose, register()), Deadline(T), read_only=True)).value
 
 
 def close_session(client, session):
-    """Ends a session, by an `actors.client.Client`."""
+    """Ends a session, through a `Requester`."""
     run(client.ask(partial(Propose, close(session)), Deadline(T), once=True))
 
 
 def apply_in_session(client, session, sequence, command):
-    """Sends a command of a session, by an `actors.client.Client`."""
+    """Sends a command of a session, through a `Requester`."""
     data = in_session(session, sequence, sequence, command)
     reply = run(client.ask(partial(Propose, data), Deadline(T), once=True))
     return told(reply, session, CountingStore().decode_result)
@@ -62,6 +63,7 @@ class ActorCluster(RealTime, Cluster):
         super().__init__()
         self.election_timeout_s = LOCAL_CONFIG.election_timeout_ms / 1000
         self._silenced = []
+        self._numbers = count(4)  # of the members to add
         self._cluster = LocalCluster(
             3,
             machine=CountingStore,
@@ -127,13 +129,15 @@ class ActorCluster(RealTime, Cluster):
         self._cluster.heal()
 
     def transfer(self, to):
-        return self._cluster.transfer(to, T)
+        return self._cluster.cluster.transfer_leadership(to, T)
 
     def add(self, *, learner=False):
-        return self._cluster.add(learner=learner, timeout=T)
+        id = f"n{next(self._numbers)}"
+        self._cluster.cluster.add_member(id, learner=learner, timeout=T)
+        return id
 
     def change(self, *changes):
-        self._cluster.change(*changes, timeout=T)
+        self._cluster.cluster.change_members(*changes, timeout=T)
 
     def lose_disk(self, id):
         self._cluster.erase(id)

@@ -58,7 +58,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     }
     assert ("cluster_failure_tolerance",) not in scrape(follower)
 
-    client.remove(leader.id, timeout=T)
+    client.cluster.remove_member(leader.id, timeout=T)
     others = [member for member in members if member is not leader]
     until(lambda: not any(leader.id in labels for member in others for labels in scrape(member)), "has the leader left")
     assert all(leader.id not in member.status["transport"]["connected"] for member in others)

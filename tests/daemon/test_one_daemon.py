@@ -33,7 +33,7 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
     keys, server = KeyPair.load(tmp_path / "ann"), KeyPair.load(tmp_path / "n1").public
     client = closing(Client(first.client_address, keys=keys, server_keys=server, discover=False))  # n2 may reload later
     client.put("k", "v", timeout=T)
-    client.add("n2", second.address, int(second.status["incarnation"], 16), timeout=T)
+    client.cluster.add_member("n2", second.address, int(second.status["incarnation"], 16), timeout=T)
 
     ready(second)
     assert first.status["configuration"]["voters"] == ["n1", "n2"]
@@ -64,7 +64,7 @@ def test_member_joins_over_curve_and_a_key_is_revoked_at_run_time(tmp_path, clos
     until(lambda: all(each.logged.count("reloaded the allow-list") > count for each, count in reloads.items()))
     endpoints = [first.client_address, second.client_address]
     both = closing(Client(endpoints, keys=keys, server_keys=[server, KeyPair.load(tmp_path / "n2").public]))
-    both.remove("n1", timeout=T)
+    both.cluster.remove_member("n1", timeout=T)
     until(lambda: second.status["configuration"]["voters"] == ["n2"] and second.is_ready)
     until(lambda: not first.is_ready)
 

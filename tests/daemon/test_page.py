@@ -213,7 +213,7 @@ def test_long_ids_keep_the_part_that_differs(tmp_path, browser, pages, closing, 
 def test_unprintable_id_is_shown_escaped(tmp_path, closing, pages):
     daemon = closing(bootstrapper(tmp_path)).start()
     until(lambda: daemon.is_ready)
-    closing(Client(daemon.client_address)).add(
+    closing(Client(daemon.client_address)).cluster.add_member(
         "n2\N{SOFT HYPHEN}\N{ZERO WIDTH SPACE}", "h:1", 7, learner=True, timeout=T
     )
 

@@ -253,11 +253,11 @@ def test_peer_without_a_valid_key_is_rejected(tmp_path, closing):
 
     ann = besieged.client("ann")
     with pytest.raises(Unauthorized):
-        ann.remove(leader.id, timeout=T)
+        ann.cluster.remove_member(leader.id, timeout=T)
     with pytest.raises(Unauthorized):
-        ann.transfer(timeout=T)
+        ann.cluster.transfer_leadership(timeout=T)
     assert sum(refused(daemon).get(NOT_ADMIN, 0) for daemon in daemons) == 2
-    besieged.client("root").transfer(timeout=T)
+    besieged.client("root").cluster.transfer_leadership(timeout=T)
 
     besieged.holds(60)
     assert ann.get("mine", timeout=T) is None

@@ -215,16 +215,18 @@ class Cluster:
         self.counted.add(member.id)
 
     def remove(self, member, deadline):
-        self._repeat(deadline, lambda: self.client.remove(member.id, 5))
+        self._repeat(deadline, lambda: self.client.cluster.remove_member(member.id, 5))
         self.counted.discard(member.id)
 
     def _add(self, member, learner_first):
         status = self.statuses().get(member.id)
         if status is None or status.get("incarnation") is None:  # its node may be down
             raise RaftError(f"{member.id} does not answer")
-        self.client.add(member.id, member.address, int(status["incarnation"], 16), learner=learner_first, timeout=5)
+        self.client.cluster.add_member(
+            member.id, member.address, int(status["incarnation"], 16), learner=learner_first, timeout=5
+        )
         if learner_first:
-            self.client.promote(member.id, 5)
+            self.client.cluster.promote_member(member.id, 5)
 
     def _repeat(self, deadline, change):
         """A change that is repeated changes nothing."""

@@ -112,7 +112,7 @@ def full_disk(cluster, lasts_s, chance):
             raise NotDone("others are at work on it")
         if chance.random() < 0.5:
             with suppress(RaftError):
-                cluster.client.transfer(member.id, 5)
+                cluster.client.cluster.transfer_leadership(member.id, 5)
         with cluster.conditions.during(Out(member.id)):
             try:
                 cluster.shrink()

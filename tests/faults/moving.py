@@ -122,7 +122,7 @@ def main(folder):
         found["leader_s"] = moving.restart_at(leader, was, silently=True)
         found["write_with_both_s"] = moving.write_without(next(id for id in IDS if id not in (leader, follower)))
         if moving.leader() != leader:
-            moving.client.transfer(leader, TIMEOUT_S)
+            moving.client.cluster.transfer_leadership(leader, TIMEOUT_S)
         found["write_to_it_s"] = moving.write()
         found["missing"] = moving.missing()
         found["led_by_it"] = moving.leader() == leader

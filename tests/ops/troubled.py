@@ -160,7 +160,7 @@ class TroubledCluster:
         leader = leader_of(self.members)
         if leader is not None and leader.id != id:
             with suppress(Unavailable, OutcomeUnknown, TransferFailed, TransferRefused):
-                self._client.transfer(id)
+                self._client.cluster.transfer_leadership(id)
         return leader is not None and leader.id == id
 
     def _member(self, id):

@@ -30,7 +30,7 @@ def make_stopped(folder, write_more=lambda cluster: None):
             cluster.put(str(number), "value", timeout=T)
         write_more(cluster)
         until(lambda: level(cluster))
-        cluster.backup(folder / "cluster.backup", T)
+        cluster.cluster.backup(folder / "cluster.backup", T)
 
 
 class ConfigurationToCome:

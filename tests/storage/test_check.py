@@ -203,7 +203,7 @@ def test_nondeterminism_is_a_problem_but_a_failed_call_is_not(check, monkeypatch
 def test_running_member_is_refused_but_its_backup_is_checked(check, data, monkeypatch):
     with running(release(monkeypatch, BANK), data.parent) as (cluster, _):
         code, output = check(BANK, data)
-        cluster.backup("monday.backup")
+        cluster.cluster.backup("monday.backup")
 
     assert code == 2
     assert "belongs to a running member" in output

@@ -66,7 +66,7 @@ def test_recover_creates_a_cluster_and_leaves_the_survivor_unchanged(made, tmp_p
         assert cluster.get("49", T) == b"value"
         assert cluster.txn().put("counted", "on").commit(T).revision > 2 + SKIPPED
         assert cluster.status()[0].raft.term > SKIPPED
-        cluster.add(timeout=T)
+        cluster.cluster.add_member("n2", timeout=T)
         cluster.put("and", "on", timeout=T)
 
 
@@ -79,7 +79,7 @@ def test_recover_preserves_an_unprintable_member_id(made, tmp_path, monkeypatch)
     with LocalCluster(directory=tmp_path / "old") as cluster:
         assert EVIL in cluster.members
         cluster.put("and", "on", timeout=T)
-        cluster.remove("n3", T)
+        cluster.cluster.remove_member("n3", T)
         cluster.stop(EVIL)
 
     listed = run("snapshot", "ls", tmp_path / "old" / EVIL)
@@ -92,7 +92,8 @@ def test_recover_preserves_an_unprintable_member_id(made, tmp_path, monkeypatch)
     with LocalCluster(directory=tmp_path / "new") as cluster:
         assert cluster.members == (EVIL,)
         assert cluster.get("and", T) == b"on"
-        cluster.remove(cluster.add(timeout=T), T)
+        cluster.cluster.add_member("n2", timeout=T)
+        cluster.cluster.remove_member("n2", T)
 
 
 def test_recover_accepts_members_and_gap_and_prints_json(made, tmp_path):
@@ -164,7 +165,7 @@ def test_a_recovered_cluster_can_be_recovered_again(made, tmp_path):
     recover(tmp_path / "one" / "n1", tmp_path / "two", {"n1": ""}, machine=KeyValue)
     with LocalCluster(directory=tmp_path / "two") as cluster:
         assert cluster.prefix("counted", timeout=T).revision >= 2 + 2 * SKIPPED
-        cluster.backup(tmp_path / "backup", T)
+        cluster.cluster.backup(tmp_path / "backup", T)
     restore(tmp_path / "backup", tmp_path / "three", {"n1": ""})
 
 

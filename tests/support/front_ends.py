@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+from types import SimpleNamespace
 
 import gevent
 from gevent import monkey
@@ -30,7 +31,14 @@ class InAsyncio:
             raise
 
     def __getattr__(self, name):
-        found = getattr(self.client, name)
+        return self._blocking(getattr(self.client, name))
+
+    @property
+    def cluster(self):
+        admin = self.client.cluster
+        return SimpleNamespace(**{name: self._blocking(getattr(admin, name)) for name in dir(admin)})
+
+    def _blocking(self, found):
         if not inspect.iscoroutinefunction(found):
             return found
         return lambda *arguments, **settings: self.run(found(*arguments, **settings))

@@ -189,24 +189,24 @@ def test_client_role_allows_data_calls_and_admin_role_allows_all(curve_nodes, ri
     assert alice.get("k") == b"1"
     assert {found.node["id"] for found in alice.status()} == set(IDS)
     with pytest.raises(Unauthorized, match="alice's key lacks the admin role"):
-        alice.transfer()
+        alice.cluster.transfer_leadership()
     with pytest.raises(Unauthorized):
-        alice.change(Change("n1", VOTER, priority=7))
-    for asked in (alice.log_level("trace"), alice.debug_dump()):
+        alice.cluster.change_members(Change("n1", VOTER, priority=7))
+    for asked in (alice.cluster.log_level("trace"), alice.cluster.debug_dump()):
         assert {found.value for found in asked} == {None}
         assert "alice's key lacks the admin role" in asked[0].problem
     with pytest.raises(Unauthorized):  # it would show the sessions of others (contract A2)
-        alice.backup(tmp_path / "alices")
+        alice.cluster.backup(tmp_path / "alices")
     assert counted(curve_nodes, NOT_ADMIN) == 3 + 2 * len(IDS)
     assert any("refused data from alice: key has not the role admin" in line for line in logged)
     assert leading(curve_nodes).status.configuration.priorities == {}
 
     assert root.get("k") == b"1"
     before = leading(curve_nodes).id
-    assert root.transfer() != before
-    root.change(Change("n1", VOTER, priority=7))
+    assert root.cluster.transfer_leadership() != before
+    root.cluster.change_members(Change("n1", VOTER, priority=7))
     alice.put("k", "2")
-    assert root.backup(tmp_path / "roots").file.exists()
+    assert root.cluster.backup(tmp_path / "roots").file.exists()
 
 
 @pytest.mark.contract("C6")
