@@ -7,35 +7,27 @@ CLUSTER_SECONDS = 6
 CLUSTER_PERIOD = 5  # every fifth mixed run is a cluster run
 
 PROGRAMS = "calls increments jobs leases schedules queues guests"
-APPS_PERIOD = 8  # `apps` rotates five groups of drills, so it needs five of any 40 seeds
 COMPANION_SHARE = 0.1  # of the runs that may have a companion
 
-# The workloads that lead a run, and the companions that its seed may add. Any 40 consecutive seeds have every row.
+# The workloads that lead a run, and the companions that its seed may add. The seeds take the rows in rotation.
 MIXES = (
     ("workers calls jobs leases", f"{PROGRAMS} deploys lives"),
     ("releases", ""),  # only alone does it have witnesses, learners and calm rollouts
     ("workers schedules", f"{PROGRAMS} deploys lives"),
     ("lives", ""),  # only alone may it form several clusters
     ("workers queues", f"{PROGRAMS} releases"),
-    ("canaries", ""),
     ("visitors calls jobs leases", PROGRAMS),
     ("workers releases", PROGRAMS),
     ("workers guests increments", f"{PROGRAMS} deploys lives"),
     ("replicas", "calls guests"),
     ("deploys", ""),  # only alone does it upgrade Quorate, and diverge
     ("workers calls schedules", f"{PROGRAMS} releases"),
-    ("stalls", ""),
     ("workers untyped calls jobs guests", "leases"),
-    ("outages", ""),
     ("workers deploys lives", PROGRAMS),
-    ("heals", ""),
     ("workers apps increments", ""),
     ("releases", PROGRAMS),
+    ("workers apps", ""),
 )
-# The rest of the 40 seeds repeat the first rows, but with other drills.
-SECOND_DRILLS = {"canaries": "handovers", "stalls": "successions", "outages": "windows"}
-MIXES += tuple((SECOND_DRILLS.get(leaders, leaders), companions) for leaders, companions in MIXES[:15])
-MIXES += (("crons", ""),)
 
 
 def cluster(seed):
@@ -47,8 +39,7 @@ def service(seed):
     """Return a run of embedded members in worker processes, with one of the mixes of workloads."""
     from tests.workloads import WORKLOADS, simulation  # slow to import, and each planted bug has its own process
 
-    apps, offset = divmod(seed, APPS_PERIOD)
-    leaders, companions = MIXES[(seed - apps - 1) % len(MIXES)] if offset else ("workers apps", "")
+    leaders, companions = MIXES[seed % len(MIXES)]
     rng = RandomSource(seed).fork("companions")
     names = leaders.split() + [name for name in companions.split() if rng.happens(COMPANION_SHARE)]
     return simulation(seed, *[WORKLOADS[name] for name in dict.fromkeys(names)])

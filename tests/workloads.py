@@ -9,11 +9,7 @@ import sys
 from collections import Counter
 
 from quorate.transport_sim.world.rng import RandomSource
-from tests.crons.crons import Crons
 from tests.deploys.deploys import Deploys
-from tests.deploys.drills.drill import Drill
-from tests.deploys.drills.procedures import Canaries, Heals, Outages, Stalls
-from tests.deploys.drills.timed import Handovers, Successions, Windows
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
 from tests.lives.platforms import Replicas
@@ -40,17 +36,9 @@ WORKLOADS = {
         Jobs,
         Leases,
         Schedules,
-        Crons,
         Queues,
         Deploys,
         Releases,
-        Canaries,
-        Stalls,
-        Outages,
-        Heals,
-        Handovers,
-        Successions,
-        Windows,
         Lives,
         Replicas,
     )
@@ -62,14 +50,8 @@ def simulation(seed, *workloads):
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
         return ServiceRun(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
-    if workloads == (Workers, Apps):  # its drills need a single member, and take most of the time
-        return ServiceRun(seed, 1, seconds=1, workloads=workloads)
-    if Crons in workloads:
-        return ServiceRun(seed, 1, seconds=0.1, workloads=workloads)
     if Replicas in workloads:
         return ServiceRun(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
-    if issubclass(workloads[0], Drill):
-        return ServiceRun(seed, 3, seconds=0.1, workloads=workloads)
     if Releases in workloads:
         return ServiceRun(
             seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads

@@ -17,7 +17,6 @@ from quorate.actors.debugging.loop_watch import (
     LIMIT_S,
     LOOK_S,
     MAX_REPORTED_FUNCTIONS,
-    WAITING,
     LoopWatch,
     Stall,
 )
@@ -29,6 +28,7 @@ from quorate.raft.messages import Append, SnapshotChunk
 from quorate.raft.snapshot import Snapshot
 from tests.support.timeouts import ScaledDeadline
 from tests.support.waiting import until
+from tests.workers.user_log import WAITING
 
 SECRET = b"secret"
 MEMBERS = Configuration(("n1", "n2"))

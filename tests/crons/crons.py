@@ -1,7 +1,7 @@
 """Schedules on one calm member, whose every call, request and log line must have a cause and be on time (H13).
 
 `Schedules` checks safety amid random faults, where any delay has an excuse. Here ticks are rare, and idle time is
-cheap, so that leases and timeouts have their real lengths. A run takes all of `drills.py`, in a random order.
+cheap, so that leases and timeouts have their real lengths.
 """
 
 from asyncio import CancelledError
@@ -21,16 +21,34 @@ from quorate.member.timetables import Every
 from quorate.raft.errors import QuorateError
 from quorate.raft.machines import kv_ranges
 from quorate.runtime.schedules import PREFIX, Progress
-from tests.crons.drills import DRILLS, GRACE_S, INTERVAL_S, KEY, PROMPT_S, require
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.crons.ports import HostJobs, TappedCalls, served
 from tests.service.worker import Worker
 from tests.service.workload import Workload
-from tests.support.drills import happens_within, in_drill
+from tests.support.drills import happens_within
 from tests.workers.schedules import START_MS
-from tests.workers.scripts import result, until_ready
+from tests.workers.scripts import drawn, result, until_ready
 from tests.workers.user_log import UserLog
 
+KEY = PREFIX + b"job"
+INTERVAL_S = 1000
+GRACE_S = 3
+PROMPT_S = 0.08  # for a few writes
 MIN_PAUSE_S = 0.4  # after a request has failed
+
+
+def require(condition, otherwise):
+    if not condition:
+        raise InvariantError("H13", otherwise)
+
+
+@contextmanager
+def scheduling(seed):
+    """Yield the workload, and a new program that has declared the schedule "job". Nothing may be left behind."""
+    with drawn(seed, 1, Crons) as service:
+        (crons,) = service.workloads
+        yield crons, crons.launch("job")
+        crons.clean_up()
 
 
 class Program(Worker):
@@ -87,7 +105,6 @@ class Crons(Workload):
 
     def __init__(self, service):
         super().__init__(service)
-        service.enter_context(in_drill("crons"))  # the whole run is scripted
         self.run = service.run
         self.log = UserLog(service)
         self.sent = Counter()
@@ -106,19 +123,11 @@ class Crons(Workload):
             service.enter_context(patch.object(module, "AsyncKeyValueCalls", partial(TappedCalls, self._tap)))
 
     def start(self):
-        service = self.service
         self.owner = self.launch("job")
         self.finish_tick(self.begin_tick(self.owner))
-        self._clean_up()
-        for drill in service.step_rng.shuffle(list(DRILLS)):
-            service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
-            if service.step_rng.strikes(drill.__name__):
-                service.log(f"drill: {drill.__name__}")
-                with in_drill(drill.__name__):
-                    drill(self, self.launch("job"))
-                    self._clean_up()
+        self.clean_up()
 
-    def _clean_up(self):
+    def clean_up(self):
         self._fates.clear()
         programs = self._site.workers
         self.run(0.55)

@@ -10,8 +10,6 @@ from quorate.typed.releases.healing import Healing
 from quorate.typed.releases.in_force import ReleaseInForce
 from quorate.typed.releases.switching import Switching
 from quorate.typed.safety.replay_check import ReplayCheck
-from tests.deploys.drills.procedures import Canaries, Heals, Outages, Stalls
-from tests.deploys.drills.timed import Handovers, Successions, Windows
 from tests.deploys.rollouts import STOPS, Releases
 from tests.deploys.shop import EDITS
 from tests.deploys.troubles import MOMENTS
@@ -40,12 +38,6 @@ def test_first_case():
 @pytest.mark.long
 def test_more_cases():
     assert seen_in(range(1, 12), Releases)["switches"]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("drill", [Canaries, Stalls, Outages, Heals, Handovers, Successions, Windows])
-def test_drill(drill):
-    assert seen_in([0], drill)["writes"]
 
 
 @pytest.mark.extended

@@ -4,7 +4,8 @@ from .mutation import in_package
 
 _RANDOM, _SCRIPTED = "tests/workers/test_cases.py", "tests/workers/test_scripted.py"
 _COPIES = "tests/workers/test_copies.py"
-_DRILLS = "tests/workers/test_apps.py::test_staged_drill"
+_COPYING = "tests/workers/drills/test_copying.py"
+_SUCCESSION = "tests/workers/drills/test_succession.py"
 _VISITS = "tests/workers/test_visitors.py"
 
 
@@ -28,21 +29,21 @@ WORKERS = (
         "self.runner = None",
     ),
     _bug("jobs start before the others have returned", "owner", "return not is_busy and ", "return "),
-    _bug("no entries are held for a restore", "owner", "self._feed.hold()", "pass", _DRILLS),
-    _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _DRILLS),
-    _bug("a copy is sent more than it can take", "copies", "if self.is_throttled or ", "if ", _DRILLS),
+    _bug("no entries are held for a restore", "owner", "self._feed.hold()", "pass", _COPYING),
+    _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _COPYING),
+    _bug("a copy is sent more than it can take", "copies", "if self.is_throttled or ", "if ", _COPYING),
     _bug("a copy repeats old comparisons", "copies", "stamp_ms: not self.was_current", "stamp_ms: False", _COPIES),
     _bug("an old restore ends a new snapshot", "copies", "if number == self._number:", "if True:", _COPIES),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
     _bug("starting last is a deploy", "editions", "self._holders_of(running, present)", "[]", _VISITS),
     _bug("a command deploys between two owners", "editions", "self._holders_of(last.edition, present)", "[]", _VISITS),
-    _bug("a guest takes the member", "process", "process.settings.is_dev and ", "", _DRILLS),
-    _bug("a guest holds a deploy up", "process", " and not self.settings.is_guest", "", _DRILLS),
+    _bug("a guest takes the member", "process", "process.settings.is_dev and ", "", _SUCCESSION),
+    _bug("a guest holds a deploy up", "process", " and not self.settings.is_guest", "", _SUCCESSION),
     _bug("a master holds a deploy up", "editions", " and each.role is not Role.MASTER", "", _SCRIPTED),
     _bug("the old owner takes the member back", "editions", " and self._is_handed_over:", " and False:", _SCRIPTED),
     _bug("a new owner is read in its replay", "process", "        if node.has_replayed:", "        if True:"),
-    _bug("a process outlives its cluster", "process", "if not self._cluster:", "if True:", _DRILLS),
+    _bug("a process outlives its cluster", "process", "if not self._cluster:", "if True:", _SUCCESSION),
     _bug("a refused rollback fails old processes", "editions", "self._another_worked_last or ", "", _SCRIPTED),
     in_package(
         "quorate/runtime",

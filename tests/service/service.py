@@ -93,17 +93,17 @@ class Service(Environment, ExitStack):
     def play(self, seconds: float) -> None:
         """Take steps for about this long. Then let the service recover, and check it."""
         try:
-            self._start()
+            self.start_workloads()
             until_s = self.now_s() + seconds
             for number in count(1):
                 self._take_step(number)
                 if self.now_s() >= until_s:
                     break
-            self._finish()
+            self.finish()
         except AbandonedError:
             self.log("the service is abandoned")
 
-    def _start(self) -> None:
+    def start_workloads(self) -> None:
         if self.plan.is_deployed:
             for site in self.deployed_sites:
                 site.deploy()
@@ -136,7 +136,8 @@ class Service(Environment, ExitStack):
         if moment is not None:
             prolong(self.cluster, moment, rng.between(int(MAX_RACE_S * 1e6), MAX_PROLONGED_US), self.plan.kinds)
 
-    def _finish(self) -> None:
+    def finish(self) -> None:
+        """Let the service recover, and check it."""
         self.step_rng = self.cluster.rng.fork("end")
         self.pause()
         self.cluster.rng.decision_log.allow_all()

@@ -1,25 +1,6 @@
-"""What all drills of service runs share."""
+"""What drills share: scripted tests in the simulator, whose seed only draws details such as delays."""
 
-from contextlib import contextmanager
-
-from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.failures import as_violation, without_user
-
-PREFIX = "in the drill "
-
-
-@contextmanager
-def in_drill(name):
-    """Name the innermost drill in any failure of a block, to distinguish it from those that random steps find."""
-    try:
-        yield
-    except Exception as error:
-        broken = without_user(as_violation(error))
-        if broken.message.startswith(PREFIX):
-            raise
-        named = InvariantError(broken.invariant, f"{PREFIX}{name}, {broken.message}", broken.place)
-        named.node = broken.node
-        raise named from error
+SEEDS = range(3)
 
 
 def happens_within(service, seconds, condition):

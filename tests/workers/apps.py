@@ -1,7 +1,7 @@
 """Makes each worker an `App`, and holds a calm service against a model of what its users expect (H1 to H13).
 
-Under random faults almost any delay or warning has an excuse. So a run with one member begins with a few *drills*: one
-disturbance at a time, with a limit on the time to recover, and with no line in the log that it does not explain.
+Under random faults almost any delay or warning has an excuse. So the tests in `drills/` cause one disturbance at a
+time, with a limit on the time to recover, and with no line in the log that it does not explain.
 """
 
 from collections import Counter
@@ -11,23 +11,20 @@ from types import SimpleNamespace
 from typing import NamedTuple
 from unittest.mock import patch
 
+from quorate.member.errors import MemberClosed
 from quorate.member.ticks import claim, steward
-from quorate.raft.errors import QuorateError
+from quorate.raft.errors import LastVoter, QuorateError
 from quorate.raft.machines import kv_commands
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.typed.requests import Declared
 from tests.service.workload import Workload
-from tests.support.drills import in_drill
 from tests.workers.app import App
 from tests.workers.audit import why_untrue
-from tests.workers.drills.in_run.lifecycle import leave
-from tests.workers.drills.rotation import IN_RUN, STAGED, group_of
-from tests.workers.drills.steps import WAITING
 from tests.workers.program import INTERVAL_S, NEWS, Program
 from tests.workers.schedules import START_MS, TTL_S
 from tests.workers.threads import simulated_threads
-from tests.workers.user_log import UserLog
+from tests.workers.user_log import WAITING, UserLog
 
 WRITE_S = 0.04
 MAX_SLOW_WRITES = 8  # in a row, since one may meet a snapshot
@@ -63,13 +60,12 @@ class Apps(Workload):
         self.tokens = set()
         self.raised = Counter()
         self.starts = 0
-        self._is_first_drill = True
         self.log = UserLog(service)
         wall = SimpleNamespace(wall_ms=self.wall_ms)
         service.enter_context(simulated_threads(service.now_s, self.log.write))
         service.enter_context(patch.object(steward, "SystemWall", lambda: wall))
         service.enter_context(patch.object(claim, "TTL_S", TTL_S))
-        service.enter_context(patch.object(Declared, "answer", _unwrapping(Declared.answer)))
+        service.enter_context(unwrapped_answers())
         for site in service.sites.values():
             site.worker_type = partial(App, partial(Program, self))
 
@@ -86,31 +82,11 @@ class Apps(Workload):
         if self.next_ticks:
             self.next_ticks.pop(0)(app, tick)
 
-    # Drills
-
     def start(self):
-        service = self.service
         with self.drilling():
-            if service.plan.members == 1 and len(service.plan.workloads) == 2:  # no other workload makes calls
-                self._run_drills()
-            else:
-                self.recover(30)
-                for app in service.workers:
-                    self._use(app)
-
-    def _run_drills(self):
-        service = self.service
-        kinds = service.plan.kinds
-        for kind, drill in group_of(service.rng.seed, IN_RUN):
-            service.step_rng = service.cluster.rng.fork(f"drill {drill.__name__}")
-            if kind in kinds and service.step_rng.strikes(drill.__name__):
-                self.drill(drill)
-        for drill in group_of(service.rng.seed, STAGED):
-            rng = service.cluster.rng.fork(f"drill {drill.name}")
-            if "rolling-restart" in kinds and rng.strikes(drill.name):
-                service.seen[f"drills: {drill.name}"] += 1
-                with in_drill(drill.name):
-                    drill.run(self)
+            self.recover(30)
+            for app in self.service.workers:
+                self._use(app)
 
     @contextmanager
     def drilling(self):
@@ -123,30 +99,25 @@ class Apps(Workload):
             yield
         self.is_drilling = False
 
-    def drill(self, drill):
-        with in_drill(drill.__name__):
-            self._drill(drill)
-
-    def _drill(self, drill):
+    @contextmanager
+    def disturbing(self, site):
+        """Begin a block with a calm site and at least two apps. Afterwards they must recover, with a clean log."""
         service = self.service
-        (site,) = service.deployed_sites
-        while len(site.workers) < 2:
-            site.start()
-        service.expect("H9", self.why_not_calm)
-        # Between two ticks, because a copy may lag while their writes are in flight.
-        service.expect("H13", lambda: not 100 < self.wall_ms() % (1000 * INTERVAL_S) < 600 or self.why_not_calm())
-        service.run(WRITE_S)
-        service.log(f"drill on {site.host.id}: {drill.__name__}")
-        service.seen[f"drills: {drill.__name__}"] += 1
-        try:
-            drill(self, site)
+        with self.drilling():
+            while len(site.workers) < 2:
+                site.start()
+            service.expect("H9", self.why_not_calm)
+            service.expect("H13", self._why_not_between_ticks)  # a copy may lag while their writes are in flight
+            service.run(WRITE_S)
+            yield
             self.recover(6)
             self._use(service.step_rng.pick(site.workers))
-        except QuorateError as error:
-            raise InvariantError("H9", f"a call raises {error!r}") from error
-        service.run(0)  # for the checks that have just failed
+            service.run(0)  # for the checks that have just failed
         self._check_log()
         self.log.require_empty("H2")
+
+    def _why_not_between_ticks(self):
+        return not 100 < self.wall_ms() % (1000 * INTERVAL_S) < 600 or self.why_not_calm()
 
     def recover(self, seconds):
         """Require that the service is calm within this time, except that ticks may have to pass a process over."""
@@ -236,8 +207,7 @@ class Apps(Workload):
             times = self.raised.pop(name, 0)
             log.take(promise, words, times, times)
         # Once after each start, and again if the wording changes, since the owner answers in place of a copy.
-        log.take("H5", "ZeroDivisionError", int(self._is_first_drill), 3 * self.starts)
-        self._is_first_drill = False
+        log.take("H5", "ZeroDivisionError", 1, 3 * self.starts)
         log.discard(WAITING)  # any drill that interrupts the member may make a request fail
 
     def why_not_done(self):
@@ -250,16 +220,40 @@ class Apps(Workload):
 
     def epilogue(self):
         if "membership" in self.service.plan.kinds:
-            with in_drill("leave"):
-                leave(self, self.service.step_rng.pick(self.service.deployed_sites))
+            self._leave(self.service.step_rng.pick(self.service.deployed_sites))
+
+    def _leave(self, site):
+        """The member leaves its cluster, and closes in all processes, unless it is the last one."""
+        service = site.service
+        service.buffer_bytes = 1 << 17
+        service.run(0.1)  # for the pipes to drain
+        service.expect("H9", self.why_not_calm)
+        app = service.step_rng.pick(site.workers)
+        if service.plan.members == 1:
+            with app.raising("H10", LastVoter):
+                app.call(app.member.leave)
+            runs = len(self.runs)
+            service.expect("H13", lambda: len(self.runs) == runs and "no tick runs after a refused leave", 6)
+            return
+        for each in site.workers:
+            each.is_closing = True
+        try:
+            app.call(app.member.leave)
+        except QuorateError as error:
+            raise InvariantError("H10", f"{app} cannot leave a calm cluster: {error}") from error
+        service.expect("H10", lambda: [f"{each} is open" for each in site.workers if not each.process.is_over], 5)
+        for each in site.workers:
+            each.call(each.check_is_down, MemberClosed)
+        service.run(0)
 
 
-def _unwrapping(decode):
+def unwrapped_answers():
     """Let a typed query decode an answer to which the recorder around its machine has added a position."""
+    decode = Declared.answer
 
     def unwrap(declared, answer):
         if isinstance(answer, Answer):
             return decode(declared, answer.encoded)
         return decode(declared, answer if isinstance(answer, bytes) else answer[1])
 
-    return unwrap
+    return patch.object(Declared, "answer", unwrap)

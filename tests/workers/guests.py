@@ -22,12 +22,9 @@ from quorate.transport_zmq.sockets.address import Address
 from tests.service.ports import SimPipe, WorkerLoop
 from tests.service.worker import SimRendezvous
 from tests.service.workload import Step, Workload
-from tests.support.drills import in_drill
-from tests.workers.drills.in_run.guests import drill_guests
 
 PATIENT_S = 10.0
 MAX_GUESTS = 3
-DRILL_SHARE = 0.6  # of the runs that allow it
 PRIVATE = "tenure", "failure", "has_left", "is_removed", "yield_reason"
 SERVICE = Address("service", 7000)
 
@@ -181,25 +178,6 @@ class Guests(Workload):
             if (leader.machine.store.read(kv_commands.get(key)).value is not None) != has_returned:
                 return f"{key} is lost, or exists although it was refused"
         return None
-
-    def epilogue(self):
-        service = self.service
-        plan = service.plan
-        is_calm = len(service.sites) == 1 and not any(each.has_harsh_steps for each in plan.workloads)
-        if not (is_calm and "partition" in plan.kinds and service.rng.fork("guest drill").happens(DRILL_SHARE)):
-            return
-        (site,) = service.sites.values()
-
-        def new_guest(mishap=None):
-            guest = Guest(site, f"g{len(self._started)}", is_drilled=True)
-            guest.mishap = mishap
-            self._started.append(guest)
-            return guest
-
-        self._vanish()
-        service.buffer_bytes = 1 << 17
-        with in_drill("guests"):
-            drill_guests(site, new_guest)
 
     def _vanish(self):
         for guest in self._started:

@@ -86,18 +86,6 @@ def test_master_leaves_work_to_a_worker_for_as_long_as_it_has_one(fleet):
     assert fleet.workers_during(4) == {master}
 
 
-def test_latest_timetable_holds_until_its_process_is_gone(fleet):
-    old = fleet.start()
-    fleet.next()
-    new = fleet.start(every=86_400)
-    fleet.service.run(1)
-    assert fleet.workers_during(10) == set()
-
-    new.kill()
-
-    assert fleet.next()[0] is old
-
-
 @pytest.mark.parametrize("fleet", [3], indirect=True)
 def test_tick_outlasts_the_leader_and_keeps_its_token(fleet):
     service = fleet.service

@@ -14,6 +14,8 @@ from tests.workers.threads import Thread
 
 MODULES = changes, leadership, lifecycle, attachment, delays, process, board, claim, scheduler, steward
 
+WAITING = "schedules are paused"
+
 
 class UserLog:
     """Takes the place of their logger."""

@@ -1,12 +1,11 @@
 """The base of the workloads that follow a script on three members, without random steps."""
 
 from tests.deploys.rollouts import MIXES, Releases
-from tests.service.workload import Step
-from tests.support.drills import in_drill
+from tests.workers.scripts import drawn
 
 
 class Drill(Releases):
-    """Its one step is `_drill`."""
+    """A rollout whose subclasses have scripts."""
 
     @classmethod
     def prepare(cls, plan, rng):
@@ -22,17 +21,19 @@ class Drill(Releases):
 
     def __init__(self, service):
         super().__init__(service)
-        service.enter_context(in_drill(type(self).__name__.lower()))  # the whole run is scripted
         service.cluster.setting.long_work = 0
-        self._is_done = False
 
-    def steps(self):
-        return [] if self._is_done else [Step("rolling-restart", self._exercise)]
+    @classmethod
+    def perform(cls, script, seed):
+        """Run one of the class's scripts on a new cluster."""
+        with drawn(seed, 3, cls) as service:
+            (drill,) = service.workloads
+            service.settle()
+            drill._perform(script)
+        assert service.seen["writes"]
 
-    def _exercise(self):
-        self._is_done = True
-        self.service.settle()
-        self._drill()
+    def _perform(self, script):
+        script(self)
 
     def _restart(self, releases, stop):
         for site, release in releases.items():

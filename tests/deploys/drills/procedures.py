@@ -26,7 +26,7 @@ class Canaries(Drill):
         service.enter_context(patch.object(rollout, "MIXED_WARNING_MS", 1000 * WARNING_S))
         service.enter_context(patch.object(evidence, "MAX_KEPT", 3))
 
-    def _drill(self):
+    def mix_releases(self):
         service = self.service
         signals = self._signals
         began_s = service.now_s()
@@ -107,7 +107,7 @@ class Canaries(Drill):
 class Stalls(Drill):
     """Most replicas get a release, but cannot save the state. The last holder must carry on until they can."""
 
-    def _drill(self):
+    def stall_a_switch(self):
         service = self.service
         self._is_gentle = False
         self._reseat(self._leader().host)
@@ -171,7 +171,7 @@ class Stalls(Drill):
 class Outages(Drill):
     """All members are killed just after a write, and return with other code, so that it replays their logs."""
 
-    def _drill(self):
+    def replay_with_other_code(self):
         self._is_gentle = False
         self._contradict_result()
         self._replay_without_holder()
@@ -234,7 +234,7 @@ class Heals(Drill):
         self._victim = service.rng.fork("victim").pick(self._replicas)
         self._must_stop = False
 
-    def _drill(self):
+    def corrupt_repeatedly(self):
         host = self._victim.host
         for count in range(1, HEALS + 1):
             if self._rng.happens(0.4):
@@ -251,8 +251,6 @@ class Heals(Drill):
         return self._must_stop and worker.site is self._victim and isinstance(error, StateDiffers)
 
     def epilogue(self):
-        if not self._is_done:
-            return
         site = self._victim
         self._must_stop = True
         site.host.machine.inner.junk = 1

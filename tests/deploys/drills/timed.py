@@ -1,6 +1,6 @@
 """Drills without load or random delays, so that each step of a switch can be timed (contract T4, T5).
 
-Each drill begins and ends with one release on all replicas, and the seed decides their order.
+Each drill begins and ends with one release on all replicas.
 """
 
 from contextlib import contextmanager
@@ -17,7 +17,6 @@ from quorate.transport_sim.world.cluster_setting import MODEL
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED
 from tests.deploys.drills.drill import Drill, status_of
-from tests.support.drills import in_drill
 
 PROMPT = 0.15  # in election timeouts: several round trips and snapshots, but less than the period of reports
 SOON = 25  # likewise, where elections or restarts take most of the time
@@ -25,7 +24,7 @@ LATENCY_US = 100
 
 
 class TimedDrills(Drill):
-    """Calls each of `_drills` with the leader and the other replicas. Times are in election timeouts."""
+    """A script gets the leader and the other replicas, and returns the last release. Times are in election timeouts."""
 
     witnesses = ("n3",)  # so the leader is the last holder once its peer has other code
     snapshot_entries = 10_000
@@ -38,22 +37,15 @@ class TimedDrills(Drill):
         plan.witnesses = cls.witnesses
         plan.config |= {"snapshot_entries": cls.snapshot_entries, "snapshot_chunk_bytes": 1 << 18}
 
-    def _drill(self):
+    def _perform(self, script):
         service = self.service
         service.cluster.setting.sliced_work = 0
         service.network.network_conditions = NetworkConditions(usual_us=LATENCY_US)
         self._is_gentle = False
-        for drill in self._rng.shuffle(self._drills()):
-            name = drill.__name__.lstrip("_")
-            service.log(f"drill: {name}")
-            with in_drill(name):
-                self._perform(drill)
-
-    def _perform(self, drill):
         self._call("pay")
         leader = self._leader()
         others = self._rng.shuffle([each for each in self._replicas if each is not leader])
-        release = drill(leader, *others)
+        release = script(self, leader, *others)
         self._complete(release)
         self._signals.expect_status(others=())
 
@@ -95,7 +87,7 @@ class TimedDrills(Drill):
 
     def _deploy_certain(self, site, release):
         self._deploy(site, release)
-        # After an earlier drill's slow snapshots, the leader would log no routine seals.
+        # After a slow snapshot, the leader would log no routine seals.
         with patch.object(SnapshotScheduler, "is_short", lambda _: True):
             self._within(SOON, "confirming the state of a canary", lambda: not status_of(site)["provisional"])
         return release
@@ -129,17 +121,7 @@ class Handovers(TimedDrills):
     witnesses = ()
     snapshot_entries = 6
 
-    def _drills(self):
-        return [
-            self._elect_canary,
-            self._silence_source,
-            self._roll_back_field,
-            self._digest_slowly,
-            self._differ_at_fence,
-            self._keep_busy,
-        ]
-
-    def _elect_canary(self, leader, canary, other):
+    def elect_canary(self, leader, canary, other):
         """It hands the leadership back, even while it fetches. If that keeps failing, its own code takes over."""
         release = self._deploy(canary, self._edited("refactoring", "new query"))
         with self._losing(StateChunk, leader, other):
@@ -162,7 +144,7 @@ class Handovers(TimedDrills):
                 return
         raise InvariantError("T5", "a canary fetches no state for a query that only it can answer")
 
-    def _silence_source(self, leader, canary, other):
+    def silence_source(self, leader, canary, other):
         """A replica whose result differs turns to the next source."""
         self._deploy_certain(canary, self._edited("pay"))
         with self._losing(StateChunk, other):
@@ -171,7 +153,7 @@ class Handovers(TimedDrills):
             self._within(8, "a transfer from the second source", lambda: status_of(canary)["transfers"] > transfers)
         return self._current
 
-    def _roll_back_field(self, leader, first, second):
+    def roll_back_field(self, leader, first, second):
         """Replicas that lack a field in force take over again, and must get their snapshots from a holder."""
         release = self._deploy(first, self._edited("field"))
         self._call("tip")
@@ -184,7 +166,7 @@ class Handovers(TimedDrills):
         self._within(1, "a switch back", self._is_in_force(self._current))
         return self._current
 
-    def _digest_slowly(self, leader, first, second):
+    def digest_slowly(self, leader, first, second):
         """A state has grown so much that its digest outlasts the usual timeout of a fence."""
         release = self._deploy_certain(first, self._edited("refactoring"))
         hooks = leader.host.replay.typed.inner
@@ -202,7 +184,7 @@ class Handovers(TimedDrills):
             self._within(PROMPT, "a switch after a slow digest", self._is_in_force(release))
         return release
 
-    def _differ_at_fence(self, leader, first, second):
+    def differ_at_fence(self, leader, first, second):
         """Only the seal of the fence shows that a canary's state is wrong, so it fetches one before it takes over."""
         release = self._deploy_certain(first, self._edited("tip"))
         with patch.object(SnapshotScheduler, "is_short", lambda _: False):  # no routine seals
@@ -211,7 +193,7 @@ class Handovers(TimedDrills):
             self._within(SOON, "a switch to replicas whose states are wrong", self._is_in_force(release))
         return release
 
-    def _keep_busy(self, leader, canary, other):
+    def keep_busy(self, leader, canary, other):
         """A canary that is never certain of its last entry still compacts its log."""
         self._deploy(canary, self._edited("refactoring"))
         leader.host.snapshot_us = self.service.cluster.timeout_us // 3  # so large a state gets no routine seals
@@ -226,13 +208,10 @@ class Handovers(TimedDrills):
 class Successions(TimedDrills):
     """The last holder is to leave, and its heir may be unable to take over."""
 
-    def _drills(self):
-        return [self._object, self._save_slowly, self._fail_to_read]
-
     def excuses(self, worker, error):
         return self._releases[worker.release].migrates and isinstance(error, SchemaDiffers | MemberFailed)
 
-    def _object(self, holder, heir):
+    def object_to_migration(self, holder, heir):
         """A `migrate` that fails stops a member that is starting. One that has been ready keeps voting."""
         release = self._edited("migration")
         self._call("audit")
@@ -256,7 +235,7 @@ class Successions(TimedDrills):
         self._deploy(holder, self._current)
         return self._current
 
-    def _save_slowly(self, holder, heir):
+    def save_slowly(self, holder, heir):
         """The switch waits while any replica may yet save the state, however late."""
         release = self._deploy(heir, self._edited("refactoring"))
         self._call("tip")
@@ -270,7 +249,7 @@ class Successions(TimedDrills):
         holder.host.cancel_stop()
         return release
 
-    def _fail_to_read(self, holder, heir):
+    def fail_to_read(self, holder, heir):
         """The next release may be the fix for a state that cannot be saved, so it needs no snapshot."""
         release = self._deploy_certain(heir, self._edited("refactoring"))
 
@@ -294,10 +273,7 @@ class Successions(TimedDrills):
 class Windows(TimedDrills):
     """The last holder dies, and its heir has run the last command with other code."""
 
-    def _drills(self):
-        return [self._contradict_digest, self._restore_slowly, self._contradict_result]
-
-    def _contradict_digest(self, holder, heir):
+    def contradict_digest(self, holder, heir):
         """A seal in the log refuses a replay, even after a restart."""
         release = self._deploy_certain(heir, self._edited("tip"))
         with self._losing(StateChunk, holder):
@@ -309,7 +285,7 @@ class Windows(TimedDrills):
         self._deploy(holder, self._current)
         return self._current
 
-    def _restore_slowly(self, holder, heir):
+    def restore_slowly(self, holder, heir):
         """A holder that restores its state is worth any wait."""
         self._replace({holder: self._current}, CLEAN)  # so that it has a snapshot
         self._deploy(heir, self._edited("refactoring"))
@@ -323,7 +299,7 @@ class Windows(TimedDrills):
         holder.host.restoring_us = None
         return self._deploy(holder, self._current)
 
-    def _contradict_result(self, holder, heir):
+    def contradict_result(self, holder, heir):
         """Only the holder has recorded a result. Even once it is gone, the replay needs the user's consent."""
         release = self._deploy_certain(heir, self._edited("pay"))
         with self._losing(ReleaseNote, holder), self._losing(StateChunk, holder):

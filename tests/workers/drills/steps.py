@@ -3,21 +3,22 @@
 from contextlib import contextmanager
 
 from quorate.transport_sim.world.machine import addressed
-from tests.service.workload import Step
+from tests.workers.apps import Apps
 from tests.workers.releases import First
+from tests.workers.scripts import drawn
+from tests.workers.workers import Workers
 
 HELD_UP = "processes with other code or settings are still running"
-WAITING = "schedules are paused"
 
 
-def in_run_drill(drills, kind):
-    """Return a decorator that lists a drill for a calm site with at least two apps, in runs with this kind of fault."""
-
-    def add(function):
-        drills.append(Step(kind, function))
-        return function
-
-    return add
+@contextmanager
+def calm_service(seed):
+    """Yield the workload `Apps` and the site of its sole member, to be disturbed once. It must then recover."""
+    with drawn(seed, 1, Workers, Apps) as service:
+        _, apps = service.workloads
+        (site,) = service.deployed_sites
+        with apps.disturbing(site):
+            yield apps, site
 
 
 def pick(site, options):

@@ -12,11 +12,15 @@ from unittest.mock import patch
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.errors import QuorateError
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.rng import RandomSource
+from tests.service.environment import Plan
 from tests.service.service import Service
 from tests.service.worker import Worker
 from tests.support.drills import happens_within
+from tests.workers.apps import Apps, unwrapped_answers
 from tests.workers.audit import why_untrue
 from tests.workers.drills.steps import add_command
+from tests.workers.releases import First
 from tests.workers.user_log import UserLog
 
 KEY = "key"
@@ -223,3 +227,23 @@ async def _read(process, timeout_s):
     if replica is None:
         return await process.read_at_owner(None, Deadline(timeout_s))
     return len(replica.machine.commands)
+
+
+@contextmanager
+def app_stage(seed, members=1, **plan):
+    """Yield a stage for the whole `Member` on simulated threads. Its apps declare nothing, and make no calls."""
+    with Stage("H2", RandomSource(seed), Plan(members, machine=First, workloads=[Apps], **plan)) as stage:
+        (apps,) = stage.workloads
+        stage.warnings = apps.log
+        with apps.drilling():
+            yield stage
+            stage.run(0)  # for the checks that have just failed
+        stage.warnings.require_empty(stage.promise)
+
+
+@contextmanager
+def worker_stage(seed, promise, members=1, machine=First, **plan):
+    """Yield a stage for what happens between the processes of a member, which needs no threads."""
+    with Stage(promise, RandomSource(seed), Plan(members, machine=machine, **plan)) as stage, unwrapped_answers():
+        yield stage
+        stage.warnings.require_empty(promise)
