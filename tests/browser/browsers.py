@@ -7,15 +7,14 @@ import pytest
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 
-REQUIRED = "QUORATE_REQUIRE_BROWSER"
+from tests.support.programs import unavailable
+
 SIZE = (1440, 900)
 
 
 def none_found():
     """Skips the test, or fails it where a browser is required."""
-    if os.environ.get(REQUIRED) == "1":
-        pytest.fail(f"no chromium with chromedriver found although {REQUIRED}=1: run tests/browser/fetch")
-    pytest.skip("no chromium with chromedriver found: run tests/browser/fetch, or put both on PATH")
+    unavailable("no chromium with chromedriver found: run tests/browser/fetch, or put both on PATH")
 
 
 def open_browser(chromium, driver):

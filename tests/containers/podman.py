@@ -5,11 +5,10 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import pytest
+from tests.support.programs import unavailable
 
 FETCH = Path(__file__).with_name("fetch")
 FETCHED = FETCH.parents[2] / ".containers"
-REQUIRED = "QUORATE_REQUIRE_CONTAINERS"
 
 
 def program(name="podman"):
@@ -17,10 +16,7 @@ def program(name="podman"):
     places = (str(FETCHED), str(FETCHED / "tools" / "bin"), os.environ.get("PATH", ""))
     found = shutil.which(name, path=os.pathsep.join(places))
     if found is None or os.geteuid() != 0:
-        problem = f"no {name} here, or not root: run {FETCH} as root"
-        if os.environ.get(REQUIRED):
-            pytest.fail(problem)
-        pytest.skip(problem)
+        unavailable(f"no {name} here, or not root: run {FETCH} as root")
     return found
 
 

@@ -4,9 +4,8 @@ import os
 import subprocess
 from pathlib import Path
 
-import pytest
+from tests.support.programs import unavailable
 
-REQUIRED = "QUORATE_REQUIRE_NAMESPACES"
 # Whatever happens in there touches nothing of this machine, and ends with the command, however that ends.
 IN_NAMESPACES = (
     *("unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"),
@@ -32,8 +31,5 @@ def in_namespaces():
     """What a command is preceded by; skips the test, or fails it where it must run, if there is no such thing here."""
     tried = subprocess.run([*IN_NAMESPACES, "sh", "-e", "-c", _TRIED], capture_output=True, text=True)
     if tried.returncode:
-        problem = f"no networks and disks can be made here (see {FETCH}): {tried.stderr.strip()}"
-        if os.environ.get(REQUIRED):
-            pytest.fail(problem)
-        pytest.skip(problem)
+        unavailable(f"no networks and disks can be made here (see {FETCH}): {tried.stderr.strip()}")
     return IN_NAMESPACES

@@ -1,10 +1,9 @@
 """The HTTP clients that `tests/gateway/fetch` installs."""
 
-import os
 import shutil
 from pathlib import Path
 
-import pytest
+from tests.support.programs import unavailable
 
 FETCHED = Path(__file__).resolve().parents[2] / ".gateway"
 NODE_MODULES = FETCHED / "node_modules"
@@ -14,5 +13,4 @@ SCHEMATHESIS = FETCHED / "python/bin/schemathesis"
 def require_programs():
     """Skip the test if a program is missing, or fail it where all of them are required."""
     if not ((FETCHED / "ready").exists() and all(map(shutil.which, ("curl", "node", "wrk")))):
-        missing = pytest.fail if os.environ.get("QUORATE_REQUIRE_HTTP_CLIENTS") == "1" else pytest.skip
-        missing("the HTTP clients are not installed: run tests/gateway/fetch")
+        unavailable("the HTTP clients are not installed: run tests/gateway/fetch")

@@ -1,17 +1,14 @@
 """Renders the chart with Helm; `tests/helm/fetch` installs the tools."""
 
 import json
-import os
 import subprocess
 from functools import cache
 
-import pytest
-
 from tests.support.daemons import CHECKOUT
+from tests.support.programs import unavailable
 
 CHART = CHECKOUT / "ops" / "helm" / "quorate"
 FETCHED = CHECKOUT / ".helm"
-REQUIRED = "QUORATE_REQUIRE_HELM"
 VERSIONS = ("3", "4")
 RELEASE = "q"
 READ = "import json, sys, yaml; json.dump([each for each in yaml.safe_load_all(sys.stdin) if each], sys.stdout)"
@@ -79,10 +76,7 @@ VALUES = {
 def tool(place):
     """Where a tool is; skips the test, or fails it where the tools must be, if they are not here."""
     if not (FETCHED / "ready").exists():
-        problem = "no Helm found: run tests/helm/fetch"
-        if os.environ.get(REQUIRED) == "1":
-            pytest.fail(problem)
-        pytest.skip(problem)
+        unavailable("no Helm found: run tests/helm/fetch")
     return FETCHED / place
 
 

@@ -5,9 +5,8 @@ import shutil
 from functools import cache
 from pathlib import Path
 
-import pytest
+from tests.support.programs import unavailable
 
-REQUIRED = "QUORATE_REQUIRE_KUBERNETES"
 FETCH = Path(__file__).with_name("fetch")
 FETCHED = FETCH.parents[2] / ".kubernetes"
 PLUGINS = FETCHED / "lib" / "cni"  # each connects a pod with the network in its way
@@ -30,7 +29,5 @@ def require():
         problem = f"no Kubernetes found: run {FETCH}"
     elif os.geteuid() != 0:
         problem = "a Kubernetes cluster is started by root only"
-    if problem and os.environ.get(REQUIRED):
-        pytest.fail(problem)
     if problem:
-        pytest.skip(problem)
+        unavailable(problem)

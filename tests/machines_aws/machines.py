@@ -15,10 +15,9 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-import pytest
-
 from tests.docs.pages import CHECKOUT
 from tests.machines_aws.balancer import Listener
+from tests.support.programs import unavailable
 from tests.support.waiting import until
 from tests.terraform.tools import FETCHED as TOOLS
 from tests.terraform.tools import program
@@ -29,7 +28,6 @@ FETCHED = CHECKOUT / ".machines"
 RELEASE = FETCHED / "e54d83b"  # a checkout of the last release
 BUNDLES = {CHECKOUT: "bundle.tar", RELEASE: "e54d83b.tar"}
 IMAGE = "localhost/quorate-machine:bookworm"
-REQUIRED = "QUORATE_REQUIRE_MACHINES"
 REGION, CLUSTER, DOMAIN = "us-east-1", "quorate", "quorate.internal"
 PORT = 5000
 CLIENT_PORT = 7201
@@ -49,10 +47,7 @@ cloud_final_modules: [scripts-user]
 
 def needs(problem):
     """Skips the test because of something that is missing here; fails it where nothing may be missing."""
-    problem = f"{problem}: run tests/machines_aws/fetch"
-    if os.environ.get(REQUIRED) == "1":
-        pytest.fail(problem)
-    pytest.skip(problem)
+    unavailable(f"{problem}: run tests/machines_aws/fetch")
 
 
 def podman(*arguments, check=True, **settings):

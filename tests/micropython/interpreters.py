@@ -1,14 +1,14 @@
 """The MicroPython interpreters that tests can run."""
 
-import os
 import shutil
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
+from tests.support.programs import unavailable
+
 FETCHED = Path(__file__).resolve().parents[2] / ".micropython"
-REQUIRED = "QUORATE_REQUIRE_MICROPYTHON"
 WEBASSEMBLY = "webassembly"
 
 
@@ -37,9 +37,7 @@ def find_all(fetched=FETCHED):
 
 def none_found():
     """Skips the test, or fails it where an interpreter is required."""
-    if os.environ.get(REQUIRED) == "1":
-        pytest.fail(f"no MicroPython found although {REQUIRED}=1: run tests/micropython/fetch")
-    pytest.skip("no MicroPython found: run tests/micropython/fetch, or put micropython on PATH")
+    unavailable("no MicroPython found: run tests/micropython/fetch, or put micropython on PATH")
 
 
 def _name(interpreter):

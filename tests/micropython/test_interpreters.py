@@ -3,6 +3,7 @@ import subprocess
 import pytest
 
 from tests.micropython import interpreters
+from tests.support.programs import REQUIRED
 
 
 def test_each_interpreter_runs_and_is_new_enough(any_micropython):
@@ -27,12 +28,12 @@ def test_fetched_interpreters_come_first_and_in_order(tmp_path, monkeypatch):
 
 
 def test_missing_interpreter_is_skipped_with_a_reason(monkeypatch):
-    monkeypatch.delenv(interpreters.REQUIRED, raising=False)
+    monkeypatch.delenv(REQUIRED, raising=False)
     with pytest.raises(pytest.skip.Exception, match="tests/micropython/fetch"):
         interpreters.none_found()
 
 
 def test_missing_interpreter_is_an_error_when_required(monkeypatch):
-    monkeypatch.setenv(interpreters.REQUIRED, "1")
+    monkeypatch.setenv(REQUIRED, "1")
     with pytest.raises(pytest.fail.Exception, match="tests/micropython/fetch"):
         interpreters.none_found()

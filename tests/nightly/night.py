@@ -1,6 +1,5 @@
 """Runs steps one after the other, whatever their outcomes, and sums them up."""
 
-import re
 import shlex
 import signal
 import subprocess
@@ -10,15 +9,13 @@ from contextlib import suppress
 
 from tests.nightly.journal import FAILED, PASSED, Journal, current_commit
 from tests.support.daemons import CHECKOUT
+from tests.support.programs import REQUIRED
 
 UNFINISHED = "unfinished"
 TIMEOUT_FACTOR = 4  # times a step's estimate
 MIN_TIMEOUT_S = 3600
 CLEANUP_S = 60
 MAX_LISTED = 20
-
-# As in CI, a test whose program is missing fails instead of being skipped.
-REQUIRED = re.findall(r"QUORATE_REQUIRE_\w+=1", (CHECKOUT / ".ci/run").read_text())
 
 
 class Night:
@@ -51,7 +48,7 @@ class Night:
         for script in step.fetches:
             if problem := _call([script], log, MIN_TIMEOUT_S):
                 yield f"{script} {problem}"
-        command = ["env", *REQUIRED, *step.variables.split(), sys.executable, "-m", *shlex.split(step.command)]
+        command = ["env", f"{REQUIRED}=1", *step.variables.split(), sys.executable, "-m", *shlex.split(step.command)]
         if step.resumes:
             command.append(f"--journal={self._folder / step.name}.journal")
         if problem := _call(command, log, max(MIN_TIMEOUT_S, TIMEOUT_FACTOR * 60 * step.minutes), self._locks):

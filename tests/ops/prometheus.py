@@ -8,14 +8,12 @@ import subprocess
 import urllib.parse
 import urllib.request
 
-import pytest
-
 from tests.docs.pages import CHECKOUT
 from tests.support.daemons import free_ports
+from tests.support.programs import unavailable
 from tests.support.waiting import until
 
 FETCHED = CHECKOUT / ".prometheus" / "usr" / "bin"
-REQUIRED = "QUORATE_REQUIRE_PROMETHEUS"
 RULES = CHECKOUT / "ops" / "helm" / "quorate" / "files" / "prometheus" / "quorate.rules.yml"
 EVERY = "500ms"
 HASTE = 100  # by which the time that a rule looks back is shortened
@@ -27,14 +25,7 @@ PENDING = re.compile(r"^( +for:) \w+", re.MULTILINE)
 def program(name):
     """Where `prometheus` or `promtool` is; skips the test, or fails it where they must be, if they are not here."""
     found = shutil.which(name, path=os.pathsep.join((os.environ.get("PATH", ""), str(FETCHED))))
-    return found or missing(f"no {name} found: run tests/ops/fetch, or put it on PATH")
-
-
-def missing(problem):
-    """Skip the test, or fail it where nothing may be missing."""
-    if os.environ.get(REQUIRED) == "1":
-        pytest.fail(problem)
-    pytest.skip(problem)
+    return found or unavailable(f"no {name} found: run tests/ops/fetch, or put it on PATH")
 
 
 def promtool(*arguments, **settings):

@@ -9,8 +9,9 @@ import pytest
 
 from quorate import LocalCluster, Metrics
 from tests.docs.pages import CHECKOUT
-from tests.ops.prometheus import missing, program
+from tests.ops.prometheus import program
 from tests.support.daemons import free_ports
+from tests.support.programs import unavailable
 from tests.support.waiting import until
 
 SCRIPT = CHECKOUT / ".statsd" / "node_modules" / "statsd" / "stats.js"
@@ -26,7 +27,7 @@ class Statsd:
 
     def __init__(self, folder):
         if not SCRIPT.exists():
-            missing("no statsd found: run tests/ops/fetch")
+            unavailable("no statsd found: run tests/ops/fetch")
         self._port, port = free_ports(2)
         self.address = f"127.0.0.1:{port}"
         ports = {"port": port, "mgmt_port": self._port, "address": "127.0.0.1", "mgmt_address": "127.0.0.1"}

@@ -14,6 +14,7 @@ import pytest
 
 from tests.support import installed
 from tests.support.daemons import free_ports
+from tests.support.programs import unavailable
 from tests.support.waiting import until
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -28,8 +29,7 @@ def require_patroni():
     """Skip the test if Patroni is missing, or fail it where Patroni is required."""
     installed = next(FETCHED.glob("lib/python*/site-packages/patroni/dcs/quorate.py"), None)
     if installed is None:
-        missing = pytest.fail if os.environ.get("QUORATE_REQUIRE_PATRONI") == "1" else pytest.skip
-        missing("Patroni is not installed: run tests/patroni/fetch")
+        unavailable("Patroni is not installed: run tests/patroni/fetch")
     if installed.read_bytes() != (CHECKOUT / "examples/patroni/dcs/quorate.py").read_bytes():
         pytest.fail("the installed backend differs from examples/patroni: run tests/patroni/fetch again")
 

@@ -1,11 +1,11 @@
 """A mount namespace, for tests that need small or read-only file systems."""
 
-import os
 import subprocess
 
 import pytest
 
-REQUIRED = "QUORATE_REQUIRE_NAMESPACES"
+from tests.support.programs import unavailable
+
 IN_A_NAMESPACE = ("unshare", "--map-root-user", "--mount")
 
 
@@ -15,7 +15,5 @@ def namespace():
     try:
         subprocess.run([*IN_A_NAMESPACE, "true"], check=True, capture_output=True)
     except (OSError, subprocess.CalledProcessError) as error:
-        if os.environ.get(REQUIRED):
-            raise
-        pytest.skip(f"no mount namespace can be made here: {error}")
+        unavailable(f"no mount namespace can be made here: {error}")
     return IN_A_NAMESPACE

@@ -5,14 +5,12 @@ import shutil
 import subprocess
 from contextlib import contextmanager
 
-import pytest
-
 from tests.docs.pages import CHECKOUT
+from tests.support.programs import unavailable
 
 HERE = CHECKOUT / "tests" / "terraform"
 SOURCE = CHECKOUT / "ops" / "terraform"
 FETCHED = CHECKOUT / ".terraform-tests"
-REQUIRED = "QUORATE_REQUIRE_TERRAFORM"
 REATTACH = "TF_REATTACH_PROVIDERS"
 PACKED = "packed"
 PACKER = f"""import sys
@@ -25,10 +23,7 @@ def program(name):
     """Where a program is; skips the test, or fails it where nothing may be missing, if the tools are not here."""
     found = shutil.which(name, path=os.pathsep.join((os.environ.get("PATH", ""), str(FETCHED / "lint" / "bin"))))
     if found is None or not (FETCHED / "fetched").exists():
-        problem = "the tools for Terraform are missing: run tests/terraform/fetch"
-        if os.environ.get(REQUIRED) == "1":
-            pytest.fail(problem)
-        pytest.skip(problem)
+        unavailable("the tools for Terraform are missing: run tests/terraform/fetch")
     return found
 
 

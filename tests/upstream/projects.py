@@ -16,10 +16,10 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.support.daemons import CHECKOUT
+from tests.support.programs import unavailable
 
 FETCHED = CHECKOUT / ".upstream"
 SUITES = Path(__file__).with_name("suites")
-REQUIRED = "QUORATE_REQUIRE_UPSTREAM"
 TIMEOUT_S = 900
 
 
@@ -80,5 +80,4 @@ LIMITS = Project("limits", Path(sys.executable), (".",))
 
 def require_fetched():
     if not (FETCHED / "fetched").exists():
-        give_up = pytest.fail if os.environ.get(REQUIRED) == "1" else pytest.skip
-        give_up("the source distributions are missing; run tests/upstream/fetch")
+        unavailable("the source distributions are missing; run tests/upstream/fetch")

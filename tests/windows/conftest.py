@@ -4,6 +4,7 @@ import shutil
 import pytest
 
 from quorate.system.files import try_lock
+from tests.support.programs import unavailable
 from tests.support.waiting import until
 from tests.windows.installation import install
 from tests.windows.wine import FETCHED, WITHIN_S, booted
@@ -13,8 +14,7 @@ from tests.windows.wine import FETCHED, WITHIN_S, booted
 def installation(tmp_path_factory):
     """The folder of drive Q:, which all workers of a run share."""
     if not (FETCHED / "fetched").exists() or not shutil.which("wine"):
-        give_up = pytest.fail if os.environ.get("QUORATE_REQUIRE_WINDOWS") == "1" else pytest.skip
-        give_up("Wine or Python for Windows is missing: run tests/windows/fetch")
+        unavailable("Wine or Python for Windows is missing: run tests/windows/fetch")
     run = tmp_path_factory.getbasetemp()
     if "PYTEST_XDIST_WORKER" in os.environ:
         run = run.parent
