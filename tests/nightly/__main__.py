@@ -1,7 +1,11 @@
-"""Runs what CI has no time for. `make nightly ARGS=...` passes its arguments here.
+"""Runs what CI leaves out. `make nightly ARGS=...` passes its arguments here.
 
-Until every step has passed, the same command resumes the night, and repeats only what has failed or not finished.
-After that, it begins a new night with fresh seeds.
+    make nightly                       run all steps
+    make nightly ARGS='storage mixed'  run only these, even if they have passed before
+    make nightly ARGS=--list           show each step with its outcome, or how long it takes
+
+Until every step has passed, `make nightly` resumes the night, and repeats only what has failed or not finished.
+After that, it begins a new night with fresh seeds. The logs are in build/nightly/.
 
 The exit code is 0 if the chosen steps have passed, 1 if one has failed, and 128 plus the signal after an interrupt.
 """
@@ -12,6 +16,7 @@ import random
 import shutil
 import signal
 import sys
+import textwrap
 
 from quorate.system.atomic_file import replacing
 from quorate.system.files import try_lock
@@ -26,7 +31,9 @@ SEEDS_FILE = "seeds.json"
 
 def parse(names):
     parser = argparse.ArgumentParser("nightly", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("names", nargs="*", metavar="STEP", help="run only these steps")
+    parser.add_argument(
+        "names", nargs="*", metavar="STEP", help=textwrap.fill(f"run only these: {', '.join(names)}", 90)
+    )
     parser.add_argument("--list", action="store_true", help="show the steps and their outcomes, and run nothing")
     parser.add_argument("--restart", action="store_true", help="discard the results so far, and begin a new night")
     parser.add_argument("--seeds", type=at_least(1), help=f"the size of the sweep `mixed` (default {SEEDS})")
@@ -78,6 +85,8 @@ def main(folder, steps):
         planned = resume_or_begin(folder, steps, options)
         chosen = [step for step in planned if step.name in options.names or not options.names]
         night = Night(folder, [lock.fileno()])
+        if options.names:
+            night.reopen(chosen)
         try:
             night.run(chosen)
         except KeyboardInterrupt:

@@ -29,6 +29,14 @@ class Night:
         passed = self._journal("steps").passed()
         return [step for step in steps if step.name not in passed]
 
+    def reopen(self, steps):
+        """Let the steps that have passed run again from their start."""
+        pending = self.pending(steps)
+        for step in steps:
+            if step not in pending:
+                self._journal("steps").add(step.name, UNFINISHED)
+                (self._folder / f"{step.name}.journal").unlink(missing_ok=True)
+
     def run(self, steps):
         """Run the steps that have not passed yet."""
         for step in self.pending(steps):

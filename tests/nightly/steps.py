@@ -44,7 +44,7 @@ def steps(seed, count):
         Step("shuffled", 5, f"pytest --tier fast -n auto --dist worksteal --random-order --random-order-seed={seed}"),
         Step(
             "extended",
-            120,
+            150,
             f"{PYTEST} --tier extended -n 4 --dist loadgroup --no-loadscope-reorder --durations 20",
             faults,
             resumes=True,

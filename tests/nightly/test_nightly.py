@@ -99,6 +99,15 @@ def test_night_resumes_at_the_test_that_was_stopped(nightly, stop, code):
     assert nightly()[:2] == (0, "bc")
 
 
+def test_named_step_runs_alone_each_time_that_it_is_named(nightly):
+    assert "run only these: tests, last" in nightly("--help")[2]
+
+    for _ in range(2):
+        code, ran, output = nightly("tests")
+        assert (code, ran) == (0, "abc")
+        assert "last not run" in output
+
+
 def test_list_shows_the_estimates_of_the_night_that_has_begun(nightly):
     nightly("--seeds=7", "tests")
 
