@@ -142,12 +142,11 @@ nav:
       - Comparison: comparison.md
       - Security policy: security-policy.md
       - changelog.md
-  - Design:
+  - For contributors:
       - architecture.md
+      - contract.md
       - adr/README.md
+      - trace.md
       - maelstrom.md
       - Running the benchmarks: bench.md
       - contributing.md
-  - Specifications:
-      - contract.md
-      - trace.md
