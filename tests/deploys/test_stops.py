@@ -7,10 +7,9 @@ import pytest
 from quorate import LocalCluster, Machine, command
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.idle_snapshots import MIN_REST_MS
-from quorate.raft.errors import NotLeader
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.follower import Follower
-from quorate.raft.messages import AppendAccepted, TimeoutNow
+from quorate.raft.messages import TimeoutNow
 from quorate.transport_sim.workloads.ledger import Ledger
 from tests.deploys.releases import Releases
 from tests.support.logs import captured_log
@@ -118,28 +117,6 @@ def test_majority_has_saved_every_acknowledged_command_after_clean_stops_under_l
     assert sorted(counts)[1] >= sum(each.succeeded for each in writes) > 0
 
 
-def test_stopping_follower_waits_for_the_commit_of_what_it_has_acknowledged(cluster):
-    follower = cluster.host("n2")
-    acknowledgements = cluster.hold(AppendAccepted)
-    send(cluster)
-    cluster.run(30)
-    index = follower.node.log.last_index
-    assert follower.take_last_snapshot()
-    send(cluster)
-    cluster.run(30)
-    cluster.release(acknowledgements)
-    cluster.run_until(lambda: not follower.take_last_snapshot())
-    assert follower.snapshot_index == follower.node.log.last_index == index
-    follower.stop()
-
-
-def test_stopping_leader_refuses_commands_until_the_stop_is_cancelled(cluster):
-    cluster.host("n1").take_last_snapshot()
-    cluster.expect_error(send(cluster), NotLeader)
-    cluster.host("n1").cancel_stop()
-    write(cluster)
-
-
 def add(worker):
     call = Tally._typed.calls["add"].encode((), {})
     result(worker, worker.process.core.propose(Ledger(str(worker)).new_command(call), Deadline(10)))
@@ -187,22 +164,3 @@ def test_sole_member_ends_its_session_and_stops_at_once():
         start(site, Tally)
         until_ready(service)
         assert site.runtime.supervisor.status().sessions == 0
-
-
-def test_new_leader_does_not_flood_a_follower_that_saves_its_last_snapshot():
-    with Scenario(3, machine=Releases(Tally), snapshot_entries=10_000, max_append_entries=1) as cluster:
-        cluster.elect("n1")
-        cluster.run(2_000)
-        follower = cluster.host("n2")
-        write(cluster)
-        cluster.slow_snapshots("n2", 1_000)
-        assert follower.take_last_snapshot()
-        write(cluster)
-        delivered = cluster.delivered
-
-        cluster.expect_success(cluster.transfer("n3"))
-        cluster.run(300)
-
-        assert cluster.delivered - delivered < 200
-        cluster.run_until(lambda: not follower.take_last_snapshot())
-        follower.stop()

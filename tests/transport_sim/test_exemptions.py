@@ -8,7 +8,7 @@ from tests.logic import ROOT
 CONTRACT = (ROOT / "docs/contract.md").read_text(encoding="utf-8")
 SECTION = CONTRACT.partition("### Exemptions")[2].partition("\n## ")[0]
 ASSUMPTIONS = dict(re.findall(r"^\| `(\w+)` \| (.+) \|$", SECTION, re.MULTILINE))
-FOLDERS = ("transport_sim", "tests/workers", "tests/deploys", "tests/lives")
+FOLDERS = ("transport_sim", "tests/service", "tests/transport_sim", "tests/workers", "tests/deploys", "tests/lives")
 
 
 def test_contract_lists_exactly_the_exemptions():

@@ -4,7 +4,9 @@ import pytest
 
 from quorate import Simulation
 from quorate.transport_sim.world.cluster_setting import MODEL, REAL
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import PROMPT_MS, TIMEOUT_MS, Drill
 
 pytestmark = pytest.mark.contract("N8")
 
@@ -51,18 +53,6 @@ def test_members_keep_serving_while_snapshots_fail_and_compact_afterwards(storag
         assert all(cluster.host(id).actor.behaviour.snapshots.failure is None for id in MEMBERS)
 
 
-def test_entries_of_a_failed_snapshot_count_towards_the_next_threshold():
-    """Else a log of few large entries would grow by another `snapshot_bytes` before each attempt."""
-    with Scenario(1, **{**SETTINGS, "snapshot_entries": 10_000, "snapshot_bytes": 5_000}) as cluster:
-        cluster.elect("n1")
-        cluster.fail_snapshots("n1")
-        while not cluster.faults["failing-snapshot"]:
-            cluster.expect_success(cluster.propose(size=1_000))
-        cluster.fail_snapshots("n1", 0.0)
-
-        cluster.run_until(lambda: newest(cluster, "n1") > 0, what="a snapshot without another command")
-
-
 @pytest.mark.parametrize("storage", [MODEL, REAL])
 @pytest.mark.long
 def test_no_violation_with_random_faults_and_failing_snapshots(storage):
@@ -75,3 +65,22 @@ def test_no_violation_with_random_faults_and_failing_snapshots(storage):
         taken += sum(bool(host.disk.snapshots) for host in simulation.hosts)
     assert failed >= 8
     assert taken >= 8
+
+
+@pytest.mark.contract("N10", "D2")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_failed_snapshot_stays_due_and_a_full_disk_ends_a_delay(seed):
+    """A snapshot that fails stays due. One that waits for a longer log is due once the disk is full."""
+    with Drill(seed, snapshot_bytes=4000, snapshot_growth_percent=50) as drill:
+        drill.start()
+        host = drill.leader.host
+        host.failing_snapshots = 1.0
+        drill.write(drill.command(size_bytes=4 * drill.config.snapshot_bytes))
+        drill.run(PROMPT_MS)
+        host.failing_snapshots = 0.0
+        drill.expect(lambda: host.snapshot_index > 0, "N8", "the retry of a snapshot", 3 * TIMEOUT_MS)
+        drill.write(drill.command(size_bytes=drill.config.snapshot_bytes))
+        host.disk.space.fill()
+        drill.expect(
+            lambda: drill.leader.saves[-1].entry == host.node.log.applied_index, "N10", "compacting a full disk"
+        )

@@ -2,10 +2,12 @@
 
 import pytest
 
-from quorate.raft.changes import REMOVED, Change
-from quorate.raft.errors import InvalidChange, TransferFailed, WrongKind
-from quorate.raft.messages import Append, PreVoteRequest, SnapshotChunk, TimeoutNow
+from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
+from quorate.raft.errors import InvalidChange, SilentVoters, TransferFailed, WrongKind
+from quorate.raft.messages import Append, HeartbeatEcho, PreVoteRequest, SnapshotChunk, TimeoutNow
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import NOTICED_MS, PROMPT_MS, START_MS, TIMEOUT_MS, Drill
+from tests.transport_sim.drills.steps import stall
 
 pytestmark = pytest.mark.parametrize("seed", range(3))
 
@@ -285,3 +287,54 @@ def test_full_member_started_on_a_witness_disk_stops_and_can_be_replaced(seed):
         cluster.expect_success(cluster.add("n3"))
 
     assert len(stopped) == 1
+
+
+@pytest.mark.contract("M17")
+def test_change_that_needs_a_stalled_voter_is_rejected_until_it_recovers(seed):
+    """A voter that answers heartbeats but stores nothing does not count towards a new majority until it recovers."""
+    with Drill(seed, nodes=3) as drill:
+        drill.start()
+        victim, other = drill.rng.shuffle(drill.followers)
+        stall(drill, victim, NOTICED_MS)
+        change = drill.change(other, drill.rng.pick((LEARNER, REMOVED)))
+        drill.refused([change], SilentVoters, "M17", "a change that needs a stalled disk", NOTICED_MS)
+        drill.require(vars(change.error)["member"] == victim.host.id, "M17", f"{change.error!r} blames a healthy voter")
+        drill.start()
+        drill.succeeded([drill.change(other, REMOVED)], "M17", "a change after the disk has recovered")
+
+
+@pytest.mark.contract("M6", "M17")
+def test_change_keeps_the_binding_of_a_voter_that_first_starts_meanwhile(seed):
+    """A voter first starts while a change waits for it. That change must not undo the binding of its disk."""
+    with Drill(seed, nodes=3) as drill:
+        late, *early = drill.rng.shuffle(drill.servers)
+        for server in early:
+            server.host.start()
+        drill.expect(lambda: drill.cluster.leader() is not None, "M12", "a bootstrap without one voter", START_MS)
+        drill.run(NOTICED_MS)
+        (follower,) = (server for server in drill.followers if server is not late)
+        demotion = drill.change(follower, LEARNER)
+        drill.run(PROMPT_MS)
+        late.host.start()
+        drill.succeeded([demotion], "M17", "a change that needs a late voter", NOTICED_MS)
+        bound = drill.leader.host.node.log.configurations.at(demotion.result).incarnations
+        drill.require(late.host.id in bound, "M6", "a change forgets the disk of a voter")
+        drill.start()
+        drill.succeeded([drill.change(follower, VOTER)], "M4", "a promotion", NOTICED_MS)
+
+
+@pytest.mark.contract("M17")
+def test_change_survives_a_pause_of_the_leader(seed):
+    """A leader that reads a voter's response only after the deadline of a change asks again."""
+    with Drill(seed, nodes=3) as drill:
+        drill.start()
+        needed, follower = drill.rng.shuffle(drill.followers)
+        leader = drill.leader.host
+        network = drill.cluster.network
+        hold = network.hold([(needed.host.id, leader.id)], (HeartbeatEcho,))
+        demotion = drill.change(follower, LEARNER)
+        drill.run(TIMEOUT_MS - PROMPT_MS)
+        leader.pause(1000 * 2 * PROMPT_MS)
+        network.release(hold)
+        drill.succeeded([demotion], "M17", "a change across a pause of the leader", NOTICED_MS)
+        drill.succeeded([drill.change(follower, VOTER)], "M4", "a promotion", NOTICED_MS)

@@ -2,7 +2,10 @@
 
 import pytest
 
+from quorate.transport_sim.checks.storage_rules import AMORTIZED_THRESHOLDS
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import PROMPT_MS, Drill
 
 pytestmark = pytest.mark.contract("N10")
 
@@ -98,22 +101,6 @@ def test_log_stays_bounded_when_large_commands_follow_many_small_commands():
             assert all(cluster.node(id).log.applied_bytes < 8 * 20_000 for id in IDS)
 
 
-@pytest.mark.contract("D2")
-def test_full_disk_does_not_postpone_a_due_snapshot():
-    with Scenario(3, reserve_bytes=4096, **SETTINGS) as cluster:
-        cluster.elect("n1")
-        write(cluster, 300, size=500)
-        for id in IDS:
-            cluster.fill_disk(id)
-
-        write(cluster, 30, size=500)
-        cluster.run(5000)
-
-        assert not any(cluster.node(id).snapshots.is_due for id in IDS)
-        for id in IDS:
-            cluster.make_space(id)
-
-
 @pytest.mark.contract("N1")
 def test_tail_of_the_log_holds_a_quarter_of_the_snapshot_bytes():
     with Scenario(3, snapshot_bytes=20_000, snapshot_tail_entries=1000) as cluster:
@@ -124,3 +111,42 @@ def test_tail_of_the_log_holds_a_quarter_of_the_snapshot_bytes():
         for node in map(cluster.node, IDS):
             tail = range(node.log.base_index + 1, node.snapshots.newest.index + 1)
             assert 4000 < sum(node.log.entry(index).size_bytes for index in tail) <= 5000
+
+
+@pytest.mark.contract("N1")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_log_grows_with_the_state_up_to_a_limit(seed):
+    """Let a sole member's state outgrow the threshold in bytes. Its log follows, up to a limit."""
+    with Drill(seed, snapshot_bytes=4000, snapshot_growth_percent=50) as drill:
+        drill.start()
+        server = drill.leader
+        host = server.host
+        log = host.node.log
+        threshold_bytes = drill.config.snapshot_bytes
+        stall_ms = drill.rng.between(5, PROMPT_MS // 2)
+        host.snapshot_us = 1000 * stall_ms
+        state_bytes = log_bytes = 0
+        while state_bytes < 4 * AMORTIZED_THRESHOLDS * threshold_bytes:
+            covered = host.snapshot_index
+            size_bytes = threshold_bytes // drill.rng.pick((2, 2, 8))
+            drill.write(drill.command(size_bytes=size_bytes))
+            drill.run(PROMPT_MS)
+            log_bytes += size_bytes
+            if host.snapshot_index == covered:
+                due_bytes = min(max(state_bytes // 2, threshold_bytes), AMORTIZED_THRESHOLDS * threshold_bytes)
+                drill.require(
+                    log_bytes < due_bytes, "N10", f"no snapshot of {state_bytes} bytes follows {log_bytes} more"
+                )
+                continue
+            log_bytes = 0
+            state_bytes = len(host.disk.snapshots[-1][1])
+            tail_bytes = sum(len(log.entry(index + 1).data) for index in range(log.base_index, host.snapshot_index))
+            is_apt = 4 * tail_bytes <= threshold_bytes and (tail_bytes or 4 * size_bytes > threshold_bytes)
+            drill.require(is_apt, "N1", f"the log keeps {tail_bytes} bytes from before the snapshot")
+            last = server.actor.snapshots
+            assert last is not None
+            is_true = (last.size_bytes, last.stall_ms) == (
+                state_bytes,
+                stall_ms,
+            ) and stall_ms <= last.duration_ms <= PROMPT_MS
+            drill.require(is_true, "O1", "the status misstates the size or the duration of the last snapshot")

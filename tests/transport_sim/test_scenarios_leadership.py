@@ -1,10 +1,23 @@
 """Deliberate leadership changes: transfers (L3), stalled disks (D4) and priorities (E12)."""
 
+from copy import copy
+from dataclasses import replace
+
 import pytest
 
-from quorate.raft.errors import TransferFailed, TransferInProgress, TransferRefused
-from quorate.raft.messages import Append, TimeoutNow, VoteReply
+from quorate.raft.changes import LEARNER, VOTER
+from quorate.raft.driver.requests import LINEARIZABLE, Read
+from quorate.raft.errors import (
+    TransferFailed,
+    TransferInProgress,
+    TransferRefused,
+)
+from quorate.raft.events.observer import TransferBegun
+from quorate.raft.messages import Append, PreVoteRequest, TimeoutNow, VoteReply
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import NOTICED_MS, PROMPT_MS, START_MS, TIMEOUT_MS, Drill
+from tests.transport_sim.drills.steps import expect_ignored, fail_transfer, mute, stall
 
 E = 1000
 
@@ -266,3 +279,74 @@ def test_candidate_that_receives_no_votes_does_not_block_other_campaigns():
         cluster.cut(*[(id, deaf) for id in ids if id != deaf])
 
         cluster.run_until(lambda: cluster.leader() not in (None, deaf), 6 * E)
+
+
+@pytest.mark.contract("L3")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_late_messages_of_a_failed_transfer_start_no_campaign(seed):
+    """The messages of a failed transfer arrive late, when its target is no longer fit to lead."""
+    with Drill(seed, nodes=3) as drill:
+        drill.start()
+        target, other = drill.rng.shuffle(drill.followers)
+        order = fail_transfer(drill, target)
+        drill.run(TIMEOUT_MS)
+        expired = target.sent_of(PreVoteRequest)[-1]
+        expect_ignored(drill, other, expired, "after its pre-vote has expired")
+        premature = copy(order)
+        premature.last_index += 1
+        expect_ignored(drill, target, premature, "without the leader's last entry")
+
+        mute(drill, target)
+        target.host.receive(order)
+        drill.run(PROMPT_MS)
+        drill.cluster.network.heal()
+        request = target.sent_of(PreVoteRequest)[-1]
+        drill.require(request != expired, "L3", "a second attempt to take over continues a pre-vote that has expired")
+        drill.succeeded([drill.change(target, LEARNER)], "M1", "a demotion")
+        drill.run(PROMPT_MS)
+        expect_ignored(drill, other, request, "as a learner")
+        expect_ignored(drill, target, order, "as a learner")
+
+        drill.succeeded([drill.change(target, VOTER)], "M4", "a promotion", NOTICED_MS)
+        stall(drill, target, 2 * PROMPT_MS)
+        expect_ignored(drill, target, order, "with a stalled disk")
+
+
+@pytest.mark.contract("E12", "R5")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_preferred_member_with_a_slow_disk_gets_each_entry_once_and_leads_when_it_is_fast(seed):
+    """A follower's disk grows slower. It gets each entry only once, and leads only when it is fast again."""
+    with Drill(seed, nodes=3) as drill:
+        drill.start()
+        leader = drill.leader
+        favourite = drill.rng.pick(drill.followers)
+        disk = favourite.host.disk
+        speed = disk.speed
+        leader.sent.clear()
+        for write_ms in drill.config.retry_ms - 2 * PROMPT_MS, TIMEOUT_MS - 2 * PROMPT_MS:
+            disk.speed = replace(speed, least_us=1000 * write_ms)
+            drill.write()
+            drill.run(write_ms - PROMPT_MS)
+            drill.ask(leader, Read, None, LINEARIZABLE)  # the heartbeat responses are an occasion to resend
+            drill.run(2 * PROMPT_MS)
+        copies = sum(len(append.entries) for append in leader.sent_of(Append))
+        drill.require(copies == 4, "R5", f"two followers get {copies} copies of two entries, although none was lost")
+        drill.succeeded([drill.change(favourite, VOTER, priority=1)], "E12", "a change of priority")
+        drill.run(NOTICED_MS)
+        drill.require(not leader.events_of(TransferBegun), "E12", "a leader hands over to a member with a slow disk")
+        disk.speed = speed
+        drill.expect(lambda: drill.cluster.leader() is favourite.host, "E12", "a transfer by priority", START_MS)
+
+
+@pytest.mark.contract("E12")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_preferred_member_leads_soon_after_a_partition_heals(seed):
+    """The time for which a follower was cut off does not count against its disk."""
+    with Drill(seed, nodes=3) as drill:
+        drill.start()
+        favourite = drill.rng.pick(drill.followers)
+        mute(drill, favourite)
+        drill.succeeded([drill.change(favourite, VOTER, priority=1)], "E12", "a change of priority")
+        drill.run(2 * TIMEOUT_MS)
+        drill.cluster.network.heal()
+        drill.expect(lambda: drill.cluster.leader() is favourite.host, "E12", "a transfer by priority", TIMEOUT_MS)

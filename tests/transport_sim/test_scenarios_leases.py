@@ -6,7 +6,7 @@ the same script must then produce a stale read.
 
 import pytest
 
-from quorate.raft.driver.requests import LEASE, LINEARIZABLE
+from quorate.raft.driver.requests import LEASE, LINEARIZABLE, Read
 from quorate.raft.errors import ReadFailed
 from quorate.raft.leader import Leader
 from quorate.raft.members.eligibility import Eligibility
@@ -16,7 +16,9 @@ from quorate.transport_sim.checks.statements import Statements
 from quorate.transport_sim.checks.step import Step
 from quorate.transport_sim.checks.tenures import TenureChecker
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import HEARTBEAT_MS, PROMPT_MS, START_MS, TIMEOUT_MS, Call, Drill
 
 E = 1000
 DRIFT_PPM = 200_000
@@ -362,3 +364,33 @@ def test_heartbeats_that_waited_for_a_suspended_member_do_not_make_it_current(su
         read = cluster.read(suspended, "stale")
         cluster.expect_success(read)
         assert read.result[1] < E
+
+
+@pytest.mark.contract("L1", "L2")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_lease_read_that_waits_for_the_leaders_disk_does_not_outlast_the_lease(seed):
+    """A lease read waits for the leader's own disk. If the lease ends meanwhile, the read needs a quorum after all."""
+    with Drill(seed, nodes=3, lease_promise_ms=TIMEOUT_MS // 3) as drill:
+        drill.start()
+        leader = drill.leader
+
+        def delayed_read(delay_ms: int) -> Call:
+            drill.succeeded([drill.ask(leader, Read, None, LINEARIZABLE)], "L1", "a read")  # which renews the lease
+            leader.host.disk.freeze(1000 * (PROMPT_MS + delay_ms))
+            drill.propose()
+            drill.run(PROMPT_MS)
+            return drill.ask(leader, Read, None, LEASE)
+
+        drill.succeeded([delayed_read(PROMPT_MS)], "O3", "a lease read behind a write", 2 * PROMPT_MS)
+        read = delayed_read(drill.config.lease_promise_ms)
+        drill.isolate(leader)
+        drill.run(drill.config.lease_promise_ms + PROMPT_MS)
+        drill.require(not read.is_answered, "L2", "a read is served after its lease has ended")
+        drill.cluster.network.heal()
+        drill.succeeded([read], "L1", "a read that has outlasted its lease", HEARTBEAT_MS + PROMPT_MS)
+
+        follower = drill.rng.pick(drill.followers)
+        drill.isolate(follower)
+        read = drill.ask(follower, Read, None, LINEARIZABLE)
+        drill.refused([read], ReadFailed, "L1", "a read at an isolated member", START_MS)
+        drill.require("no leader" in str(read.error), "L1", f"an isolated member does not name the cause: {read.error}")

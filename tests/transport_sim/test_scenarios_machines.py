@@ -2,14 +2,18 @@
 
 import pytest
 
+from quorate.raft.driver.requests import Backup
 from quorate.raft.errors import MachineDiffers
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.kv_commands import put
-from quorate.raft.machines.state_digest import StateDigest
+from quorate.raft.machines.session_commands import COMPARE
 from quorate.raft.members.machine_versions import MachineNote
 from quorate.raft.members.state_comparison import DigestReport
 from quorate.transport_sim.world.checker_state import InvariantError
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import PROMPT_MS, TIMEOUT_MS, Drill
+from tests.transport_sim.drills.journal import Journal
 
 THREE = ("n1", "n2", "n3")
 
@@ -179,37 +183,46 @@ def test_repeated_comparisons_of_equal_states_append_no_extra_entries():
         assert cluster.node("n1").log.last_index == entries
 
 
-def compared_index(cluster, id):
-    return cluster.host(id).actor.behaviour._machine.state.index
-
-
-@pytest.mark.contract("M16")
-def test_states_are_compared_on_a_timer_only_after_writes():
-    with Scenario(3, machine=KeyValue, compare_ms=3000) as cluster:
-        cluster.elect("n1")
-        cluster.run(4000)
-        index = cluster.node("n1").log.last_index
-        cluster.run(7000)
-        assert compared_index(cluster, "n2") == cluster.node("n1").log.last_index == index
-
-        cluster.expect_success(cluster.propose())
-        cluster.run(3500)
-        assert compared_index(cluster, "n2") == index + 2
-
-
-@pytest.mark.contract("M16")
-def test_restart_triggers_exactly_one_state_comparison(monkeypatch):
-    with Scenario(3, machine=KeyValue, compare_ms=3000) as cluster:
-        cluster.elect("n1")
+@pytest.mark.contract("M16", "N12")
+@pytest.mark.parametrize("is_shared", [True, False])
+@pytest.mark.parametrize("seed", SEEDS)
+def test_capture_of_a_comparison_becomes_a_snapshot_unless_thresholds_are_explicit(seed, is_shared):
+    """Have a typed machine compared, whose capture should, or should not, become a snapshot too."""
+    settings = {} if is_shared else {"snapshot_growth_percent": 0}
+    # With chunks so small, even this state is large.
+    with Drill(seed, nodes=2, machine=Journal, snapshot_chunk_bytes=64, **settings) as drill:
+        drill.bootstrap()
+        drill.write()
+        drill.run(TIMEOUT_MS)
+        starts_ms = sorted(save.at_ms for server in drill.servers for save in server.saves[-1:])
+        is_apart = len(starts_ms) == 2 and starts_ms[1] - starts_ms[0] > PROMPT_MS // 2
+        drill.require(is_apart, "T5", f"two idle members take their snapshots at {starts_ms} ms")
+        log = drill.leader.host.node.log
+        first = log.last_index + 1
+        for server in drill.servers:
+            server.sessions.state.every_entries = 4
         for _ in range(5):
-            cluster.expect_success(cluster.propose())
-            cluster.run(3500)
-        index = cluster.node("n1").log.last_index
-        begun, begin = [], StateDigest.begin
-        monkeypatch.setattr(StateDigest, "begin", lambda self, index: begun.append(index) or begin(self, index))
+            drill.write()
+            drill.run(PROMPT_MS)
+        compared = [
+            index for index in range(first, log.last_index + 1) if log.entry(index).data[:1] == bytes([COMPARE])
+        ]
+        drill.require(compared, "M16", "the states are not compared")
+        for server in drill.servers:
+            saved = [save.entry for save in server.saves if save.entry >= first]
+            drill.require(saved == (compared if is_shared else []), "N12", f"comparing {compared} saves {saved}")
+        if is_shared:
+            _back_up_between_comparisons(drill)
 
-        cluster.crash("n2")
-        cluster.restart("n2")
-        cluster.run(2500)
 
-        assert begun == [index, *[index + 1] * 3]
+def _back_up_between_comparisons(drill: Drill) -> None:
+    """A comparison's snapshot serves backups until the next write. On a slow disk, comparisons outpace snapshots."""
+    server = drill.leader
+    for server.save_ms in (0,) * 4 + (TIMEOUT_MS,) * 7:
+        covered = server.host.snapshot_index
+        drill.write()
+        drill.run(PROMPT_MS)
+        if server.host.snapshot_index > covered:
+            captures = server.captures
+            drill.succeeded([drill.ask(server, Backup)], "N12", "a backup")
+            drill.require(server.captures == captures, "N12", "a backup does not use the snapshot of a comparison")

@@ -3,12 +3,14 @@
 import pytest
 
 from quorate.raft.driver.blocking_queries import WaitFor
-from quorate.raft.errors import NotLeader
+from quorate.raft.errors import NotLeader, TransferRefused
 from quorate.raft.leader import Leader
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.kv_history import changes
 from quorate.raft.messages import Append, Heartbeat
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import HEARTBEAT_MS, PROMPT_MS, TIMEOUT_MS, Drill
 
 E = 1000
 BEATS_OFF = 10
@@ -278,3 +280,30 @@ def test_blocking_query_wakes_a_quiescent_leader_at_the_nodes_own_time(monkeypat
         cluster.run(10)
 
         assert ahead_ms == [0]
+
+
+@pytest.mark.contract("L3", "L4")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_transfer_wakes_a_quiescent_leader(seed):
+    """An idle leader falls silent. A transfer wakes it, so that it repeats an order that was lost."""
+    with Drill(seed, nodes=3, quiescent_timeouts=4) as drill:
+        drill.start()
+        leader = drill.leader
+        drill.refused([drill.transfer(leader)], TransferRefused, "L3", "a transfer to the leader itself")
+        drill.run(2 * TIMEOUT_MS)
+        pause_ms = drill.config.quiescent_timeouts * TIMEOUT_MS
+        leader.sent.clear()
+        drill.expect(
+            lambda: bool(leader.sent_of(Heartbeat)), "L4", "a quiescent leader's heartbeat", pause_ms + PROMPT_MS
+        )
+        drill.run(PROMPT_MS)
+        leader.sent.clear()
+        drill.run(pause_ms // 2)
+        drill.require(not leader.sent, "L4", "an idle leader does not become quiescent")
+
+        target = drill.rng.pick(drill.followers)
+        drill.isolate(target)
+        transfer = drill.transfer(target)
+        drill.run(PROMPT_MS)
+        drill.cluster.network.heal()
+        drill.succeeded([transfer], "L4", "a transfer from a quiescent leader", HEARTBEAT_MS + PROMPT_MS)

@@ -4,10 +4,14 @@ from random import Random
 
 import pytest
 
-from quorate.raft.changes import VOTER, Change
-from quorate.raft.errors import MemberRemoved
-from quorate.raft.messages import NotMember
+from quorate.raft.changes import REMOVED, VOTER, Change
+from quorate.raft.driver.requests import LINEARIZABLE, Read
+from quorate.raft.errors import MemberRemoved, ReadFailed
+from quorate.raft.events.observer import Removed
+from quorate.raft.messages import NotMember, TimeoutNow
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import NOTICED_MS, START_MS, Drill
 
 ALL_NEW = {f"n{number}": 3 for number in range(1, 7)}
 
@@ -104,3 +108,16 @@ def play(seed):
 @pytest.mark.parametrize("seed", range(30))
 def test_current_member_is_never_marked_as_removed(seed):
     play(seed)
+
+
+@pytest.mark.contract("M5", "M13")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_leader_that_removes_itself_without_a_transfer_learns_of_it_and_refuses_reads(seed):
+    """A leader completes its own removal if nobody takes over, and then refuses reads."""
+    with Drill(seed, nodes=2) as drill:
+        drill.start()
+        leader = drill.leader
+        drill.cluster.network.filter = lambda sender, receiver, message: type(message) is not TimeoutNow
+        drill.succeeded([drill.change(leader, REMOVED)], "M5", "a leader's removal without a transfer", NOTICED_MS)
+        drill.expect(lambda: bool(leader.events_of(Removed)), "M13", "learning of a removal", START_MS)
+        drill.refused([drill.ask(leader, Read, None, LINEARIZABLE)], ReadFailed, "M13", "a read at a removed member")

@@ -4,7 +4,10 @@ import pytest
 
 from quorate.raft.driver.requests import STALE
 from quorate.raft.errors import NotCaughtUp, ReadFailed, TransferRefused
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import HEARTBEAT_MS, PROMPT_MS, START_MS, Drill
+from tests.transport_sim.drills.steps import expect_ignored, fail_transfer
 
 SETTINGS = {
     "election_timeout_ms": 300,
@@ -207,3 +210,18 @@ def test_member_recovers_from_a_crash_during_restore(storage):
         assert is_restoring(cluster, "n3")
         assert cluster.node("n3").log.last_index > cluster.node("n3").snapshots.newest.index, "nothing stored is lost"
         cluster.run_until(lambda: cluster.host("n3").machine.commands == cluster.host("n1").machine.commands)
+
+
+@pytest.mark.contract("L3", "N7")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_restoring_member_ignores_a_late_order_to_take_over(seed):
+    """A member has the whole log, but its restore hangs. An order from before then must not make it campaign."""
+    with Drill(seed, nodes=3, snapshot_entries=1) as drill:
+        drill.start()
+        target = drill.rng.pick(drill.followers)
+        order = fail_transfer(drill, target)
+        target.host.crash()
+        target.host.restoring_us = 1000 * 1000 * START_MS
+        target.host.start()
+        drill.run(HEARTBEAT_MS + PROMPT_MS)
+        expect_ignored(drill, target, order, "during a restore")

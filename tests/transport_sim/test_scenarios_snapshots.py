@@ -1,10 +1,21 @@
 """Scripted runs about snapshots (contract N1 to N6)."""
 
+from dataclasses import replace
+
 import pytest
 
+from quorate.raft.driver.actor import SnapshotSaved
+from quorate.raft.driver.requests import LINEARIZABLE, Backup, Read
+from quorate.raft.errors import ReadFailed
 from quorate.raft.messages import Append, SnapshotChunk
+from quorate.transport_sim.faults.backups import SnapshotReader
 from quorate.transport_sim.world.delays import DiskSpeed
+from quorate.transport_sim.world.network import Hold
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
+from tests.transport_sim.drills.drill import PROMPT_MS, TIMEOUT_MS, Call, Drill
+from tests.transport_sim.drills.journal import Journal
+from tests.transport_sim.drills.server import Server
 
 CHUNK_BYTES = 100
 
@@ -199,3 +210,101 @@ def test_snapshot_install_never_drops_acknowledged_entries():
         # Assert: whoever leads next has all that was committed, as the checker sees to.
         cluster.run_until(lambda: cluster.leader() in ("n2", "n3"))
         assert not any(outcome.succeeded for outcome in behind_it)
+
+
+@pytest.mark.contract("N1", "N12")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_boards_take_one_snapshot_for_each_threshold_and_serve_backups(seed):
+    """Run members as boards do, with none of the actor's optional features."""
+    with Drill(seed, nodes=3, snapshot_tail_entries=1, snapshot_entries=3) as drill:
+        drill.cluster.setting.boards = True
+        for host in drill.cluster.hosts:
+            host.program = None
+        drill.start()
+        host = drill.leader.host
+        drill.rng.pick(drill.followers).host.crash()
+        begun = host.disk.snapshots_begun
+        for _ in range(3 * drill.config.snapshot_entries):
+            drill.write()
+            drill.ask(drill.leader, Read, None, LINEARIZABLE)  # causes batches while a snapshot is being saved
+            drill.run(PROMPT_MS)
+        drill.require(
+            host.disk.snapshots_begun == begun + 3, "N1", "a board does not take one snapshot for each threshold"
+        )
+        drill.start()
+        drill.write()
+        drill.succeeded([drill.ask(server, Backup) for server in drill.servers], "N12", "a board's backup")
+        host.tell(SnapshotSaved(None))
+        drill.expect(lambda: host.snapshot_index == host.node.log.applied_index, "N1", "replacing a dropped snapshot")
+
+
+@pytest.mark.contract("N6", "N7", "N12")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_neither_end_of_a_download_saves_another_snapshot(seed):
+    """Let a snapshot arrive while a follower captures its own state. Neither end saves another meanwhile."""
+    with Drill(seed, nodes=3, machine=Journal, snapshot_chunk_bytes=64, snapshot_tail_entries=1) as drill:
+        drill.start()
+        drill.run(TIMEOUT_MS)
+        leader = drill.leader
+        server = drill.rng.pick(drill.followers)
+        host = server.host
+        chunks = _leave_behind(drill, server)
+        saves = len(leader.saves), len(server.saves)
+        leader.sessions.state.suspect()
+        drill.write()
+        copy = _copy(drill, leader)
+        drill.expect(lambda: copy.is_done, "N12", "a copy during a download")
+
+        host.snapshot_us = 1000 * PROMPT_MS
+        copy = _copy(drill, server)
+        speed = host.disk.speed
+        host.disk.speed = replace(speed, least_us=2000 * PROMPT_MS)
+        drill.cluster.network.release(chunks)
+        drill.expect(lambda: copy.error is not None, "N7", "refusing a copy of a state that is being replaced")
+        drill.run(2 * PROMPT_MS)
+        drill.require((len(leader.saves), len(server.saves)) == saves, "N6", "a snapshot is saved during a download")
+        host.disk.speed = speed
+        drill.start()
+
+
+@pytest.mark.contract("N7")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_installed_snapshot_fails_the_reads_that_are_queued(seed):
+    """Let a snapshot arrive while a follower has a queue of confirmed reads."""
+    with Drill(seed, nodes=3, snapshot_tail_entries=1) as drill:
+        drill.start()
+        server = drill.rng.pick(drill.followers)
+        server.host.restoring_us = 1000 * TIMEOUT_MS
+        server.call_ms = PROMPT_MS // 2
+        calls = [Call(drill) for _ in range(3 * TIMEOUT_MS // server.call_ms)]
+        for call in calls:
+            server.host.read(LINEARIZABLE, call)
+        calls.append(drill.ask(server, Read, None, LINEARIZABLE))
+        drill.run(PROMPT_MS)
+        drill.cluster.network.release(_leave_behind(drill, server))
+        drill.refused(calls[-2:], ReadFailed, "N7", "a read during a restore", TIMEOUT_MS // 2)
+
+
+def _leave_behind(drill: Drill, server: Server) -> Hold:
+    """Compact the entries that a follower lacks, and return the hold on the snapshot that it is sent."""
+    network = drill.cluster.network
+    link = [(drill.leader.host.id, server.host.id)]
+    drill.write()
+    drill.run(PROMPT_MS)
+    appends = network.hold(link, (Append,))
+    chunks = network.hold(link, (SnapshotChunk,))
+    for _ in range(3):
+        drill.write()
+    _copy(drill, drill.leader)
+    drill.run(PROMPT_MS)
+    appends.packets.clear()
+    network.release(appends)
+    drill.write()
+    drill.expect(lambda: bool(chunks.packets), "N1", "sending a snapshot", TIMEOUT_MS)
+    return chunks
+
+
+def _copy(drill: Drill, server: Server) -> SnapshotReader:
+    reader = SnapshotReader(drill.cluster, server.host, drill.rng, pause_us=0)
+    reader.copy(server.host.node.log.applied_index)
+    return reader

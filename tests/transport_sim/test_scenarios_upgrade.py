@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from quorate.actors.storage.policy import NEVER
+from quorate.raft.changes import REMOVED, VOTER
 from quorate.raft.entries import CONFIGURATION, Entry
 from quorate.raft.errors import MemberTooOld, NotCaughtUp
 from quorate.raft.features import Upgrade
@@ -14,8 +15,10 @@ from quorate.transport_sim.checks.leader_rules import LeaderRules
 from quorate.transport_sim.simulation import Simulation
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.programs import LATEST
+from tests.support.drills import SEEDS
 from tests.support.scenario import Scenario
 from tests.support.seeds import reach_all
+from tests.transport_sim.drills.drill import NOTICED_MS, PROMPT_MS, Drill
 
 pytestmark = pytest.mark.contract("M10")
 
@@ -62,22 +65,6 @@ def test_lagging_member_learns_the_feature_level_from_a_snapshot():
         cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
 
         assert cluster.node("n3").log.base_index > 0
-
-
-@pytest.mark.parametrize("seed", range(3))
-def test_member_with_an_older_release_joins_once_it_is_upgraded(seed):
-    with Scenario(3, spares=1, seed=seed, programs={**all_of(2, *THREE), "n4": 1}) as cluster:
-        cluster.elect("n1")
-        cluster.run_until(lambda: levels(cluster, *THREE) == [2, 2, 2])
-
-        cluster.expect_error(cluster.add("n4"), MemberTooOld)
-        assert cluster.configuration().learners == ("n4",)
-        # Somebody starts it with the right program after a while; what the old one told does not count any more.
-        cluster.run_until(lambda: cluster.runs("n4") and cluster.node("n4").config.feature_level == 2)
-        cluster.expect_success(cluster.promote("n4"))
-
-        assert cluster.configuration().voters == (*THREE, "n4")
-        cluster.run_until(lambda: levels(cluster, "n4") == [2])
 
 
 def test_new_incarnation_does_not_inherit_the_reported_level():
@@ -206,3 +193,31 @@ def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step(monkeypa
         cluster.expect_success(cluster.remove("n2"))
 
     assert raised_without == {"n2"}
+
+
+@pytest.mark.contract("M10", "O2")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_newcomer_with_an_old_release_is_told_both_levels_and_promoted_after_its_upgrade(seed):
+    """A new member with an old release stays a learner, and can be promoted once it is upgraded."""
+    with Drill(seed, nodes=2) as drill:
+        drill.start()
+        (newcomer,) = drill.followers
+        host = newcomer.host
+        drill.succeeded([drill.change(newcomer, REMOVED)], "M1", "a removal")
+        host.crash()
+        host.lose_disk()
+        drill.run(PROMPT_MS)
+        level = drill.config.feature_level
+        supported = drill.rng.between(1, level - 1)
+        newcomer.config = drill.config.replaced(feature_level=supported)
+        host.start()
+        addition = drill.change(newcomer, VOTER)
+        drill.refused([addition], MemberTooOld, "M10", "a voter with an old release")
+        facts = {"member": host.id, "level": level, "supported": supported}
+        drill.require(vars(addition.error) == facts, "O2", f"{addition.error!r} does not report {facts}")
+        drill.expect(lambda: host.actor is None, "M10", "stopping an old release")
+        drill.run(PROMPT_MS)
+        promotion = drill.change(newcomer, VOTER)  # the leader must not go by the last report
+        newcomer.config = drill.config
+        host.start()
+        drill.succeeded([promotion], "M10", "a promotion after an upgrade", 2 * NOTICED_MS)

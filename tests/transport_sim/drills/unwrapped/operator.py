@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
-from typing import Any
+from typing import Any, Self
 
+from quorate.actors.log import MUTED
 from quorate.actors.machine import with_sessions
 from quorate.raft.changes import REMOVED, VOTER, Change
 from quorate.raft.driver.requests import ChangeMembership, Propose, TransferLeadership
@@ -20,6 +22,7 @@ from quorate.raft.members.recovery import found_new_cluster_and_lose_what_others
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
+from quorate.transport_sim.world.rng import RandomSource
 
 from .client import Client, encoded
 from .cluster import TIMEOUT_US, UnwrappedCluster, UnwrappedHost
@@ -43,6 +46,23 @@ class Operator:
         self.client = Client(cluster)
         self.rng = cluster.rng.fork("operator")
         self.story: list[str] = []
+
+    @classmethod
+    @contextmanager
+    def of(cls, seed: int, replicas: int = 3) -> Iterator[Self]:
+        """Yield the operator of a new cluster. Two replicas get a witness."""
+        has_witness = replicas == 2
+        operator = cls(UnwrappedCluster(RandomSource(seed).fork("unwrapped "), replicas + has_witness, has_witness))
+        muted = MUTED.set(True)
+        try:
+            yield operator
+        except InvariantError as broken:
+            broken.add_note("\n".join(operator.story))
+            raise
+        finally:
+            for host in operator.cluster.hosts.values():
+                host.kill()
+            MUTED.reset(muted)
 
     def bootstrap(self, release: type[Any], level: int = LATEST, odd: type[Any] | None = None) -> None:
         """Start all members. One may have the machine `odd` by mistake, and must then stop, even if it leads."""
@@ -198,10 +218,10 @@ class Operator:
             if host.node.leading is None and host.idle_ticks > MAX_IDLE_TICKS:
                 raise InvariantError("O3", f"the timer of {host} fires {host.idle_ticks} times without a cause")
 
-    def _keep_log(self) -> None:
+    def keep_log(self) -> None:
         self.cluster.config = self.cluster.config.replaced(snapshot_entries=10_000)
 
-    def _await_agreement(self) -> None:
+    def await_agreement(self) -> None:
         replicas = self.cluster.replicas
         problem = "the members do not agree on their machine"
         self.cluster.expect("M15", problem, lambda: all(host.has_agreed for host in replicas))

@@ -1,12 +1,11 @@
-"""The lives of an unwrapped cluster. The seeds rotate through them, and draw their details."""
+"""The lives of an unwrapped cluster. The seed draws their details, and the faults meanwhile."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from quorate.actors.log import MUTED
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.machine_version import name_in
@@ -14,13 +13,10 @@ from quorate.raft.machines.session_commands import MACHINE_LEVEL, STORE_LEVEL, S
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
-from quorate.transport_sim.world.rng import RandomSource
 
 from .client import encoded
-from .cluster import WAIT_TIMEOUTS, UnwrappedCluster, UnwrappedHost, names_machine
-from .disputes import DISPUTES, Disputes
-from .duties import DUTIES
-from .machines import ADD, LaterVisits, Migrating, Misnamed, Namesake, Subclass, Unnamed, Visits, tally
+from .cluster import WAIT_TIMEOUTS, UnwrappedHost, names_machine
+from .machines import ADD, Migrating, Misnamed, Namesake, Subclass, Unnamed, Visits, tally
 from .operator import Operator
 
 LOG_ENTRIES = 12  # between two snapshots
@@ -94,7 +90,7 @@ class Stories(Operator):
         self.cluster.run(1)
         client.retry()
         if Exemption.UNAGREED_MACHINE.covers(MACHINE_LEVEL <= hosts[0].level <= EARLIER_LEVEL):
-            self._await_agreement()
+            self.await_agreement()
         client.call(encoded("visit"))  # must have no effect
         if hosts[0].level >= STORE_LEVEL:
             self.rng.pick((client.revoke_token, client.let_lease_expire))()
@@ -131,7 +127,7 @@ class Stories(Operator):
     # Logs that only look like the store's
 
     def refuse_subclass(self) -> None:
-        self._keep_log()
+        self.keep_log()
         self._begin_as_store(Subclass, LATEST)
         self.client.call(ADD)
         self.settle()
@@ -139,9 +135,9 @@ class Stories(Operator):
         self.client.use_store()
 
     def refuse_namesake(self, has_schema: bool) -> None:
-        self._keep_log()
+        self.keep_log()
         self.bootstrap(Namesake, STORE_LEVEL)
-        self._await_agreement()
+        self.await_agreement()
         if has_schema:
             self.upgrade_quorate()
         self.client.call(encoded("visit"))
@@ -151,7 +147,7 @@ class Stories(Operator):
 
     def begin_with_machine(self, odd: type[Any], level: int) -> None:
         """Bootstrap a typed machine with one wrong member, which may write the first entries."""
-        self._keep_log()
+        self.keep_log()
         self.client.forms = [StoreBytes]
         for host in self.cluster.replicas:
             host.can_add = level > EARLIER_LEVEL
@@ -194,7 +190,7 @@ class Stories(Operator):
             self._keep_version(release)
             self.upgrade_quorate()
         self._expect_version(client.add, version)
-        self._await_agreement()
+        self.await_agreement()
         self.deploy_mistake(tally(version + 1, version + 1))
         self.deploy_mistake(tally(1, 1) if release is Unnamed else tally(1, 3, "Other"))
         for old in range(version, 3):
@@ -258,53 +254,3 @@ class Stories(Operator):
         call()
         if self.client.forms:
             self.client.use_store()
-
-
-# The numbers of replicas, and their lives. Two replicas have a witness.
-ROTATION: tuple[tuple[int, Callable[[Stories], None]], ...] = (
-    (3, Stories.roll_out),
-    (3, partial(Stories.raise_versions, release=Unnamed)),
-    (1, Stories.add_at_once),
-    (3, partial(Stories.begin_with_machine, odd=KeyValue, level=STORE_LEVEL)),
-    (1, partial(Stories.refuse_namesake, has_schema=False)),
-    (2, partial(Stories.roll_out, obstacle=Misnamed)),
-    (1, partial(Stories.raise_versions, release=tally(1, 2), level=3)),
-    (3, partial(Stories.add_at_once, store=Subclass, release=LaterVisits)),
-    (1, Stories.refuse_subclass),
-    (3, partial(Stories.raise_versions, release=tally(1, 1), odd=tally(1, 2, "Other"))),
-    (3, partial(Stories.add_below_level, level=3)),
-    (1, partial(Stories.refuse_namesake, has_schema=True)),
-    (3, partial(Stories.roll_out, is_completed=False)),
-    (1, partial(Stories.raise_versions, release=tally(1, 1), level=3)),
-    (3, partial(Stories.begin_with_machine, odd=Misnamed, level=LATEST)),
-    (1, partial(Stories.add_below_level, level=EARLIER_LEVEL)),
-    (2, partial(Stories.roll_out, obstacle=LaterVisits)),
-    (2, partial(Stories.raise_versions, release=tally(2, 2))),
-    (3, Stories.migrate_late),
-    (3, partial(Stories.raise_versions, release=tally(1, 2))),
-)
-PERIOD = 2  # every other seed has one of these, and most others one of `DUTIES` or `DISPUTES`
-
-
-def play_story(seed: int) -> int:
-    """Play the story of a seed, if it has one, and return its number of events."""
-    number, is_duty = divmod(seed % (PERIOD * len(ROTATION)), PERIOD)
-    lives: Sequence[tuple[int, Callable[[Any], None]]] = DUTIES + DISPUTES if is_duty else ROTATION
-    if number >= len(lives):
-        return 0
-    replicas, play = lives[number]
-    has_witness = replicas == 2
-    cluster = UnwrappedCluster(RandomSource(seed).fork("unwrapped "), replicas + has_witness, has_witness)
-    stories = Disputes(cluster) if is_duty else Stories(cluster)
-    muted = MUTED.set(True)
-    try:
-        play(stories)
-    except InvariantError as broken:
-        story = "; ".join(stories.story)
-        message = f"{broken.message}, in a separate cluster where {story}"
-        raise InvariantError(broken.invariant, message, broken.place) from broken
-    finally:
-        for host in cluster.hosts.values():
-            host.kill()
-        MUTED.reset(muted)
-    return cluster.scheduler.events

@@ -1,10 +1,16 @@
-"""What all drills share: the cluster, requests with their times, and the rest with which each ends."""
+"""A small, quiet cluster for drills, with requests that keep their times.
+
+Many promises name a time or an amount of work: a snapshot follows half a second after the last write, or one capture
+serves all backups. Amid random faults, a check of these would need the product's own rules to tell an excuse from a
+bug. In a drill nothing else happens, so it can hold a member to the contract's figures, in true time.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from quorate.actors.log import MUTED
 from quorate.raft.changes import Change
 from quorate.raft.config import Config
 from quorate.raft.machines.session_commands import plain
@@ -28,6 +34,7 @@ HEARTBEAT_MS = 330
 PROMPT_MS = 40  # enough for several round trips and a snapshot, but not for the next heartbeat to come to the rescue
 LATENCY_US = 100
 START_MS = 30 * TIMEOUT_MS
+NOTICED_MS = TIMEOUT_MS + HEARTBEAT_MS + PROMPT_MS  # a leader looks at its timeouts once a heartbeat
 
 
 class Call:
@@ -52,9 +59,9 @@ class Call:
 class Drill:
     """A cluster on a fast network and fast disks, under all the usual checks. `settings` are those of `Config`."""
 
-    def __init__(self, rng: RandomSource, nodes: int = 1, machine: Any = None, **settings: int) -> None:
+    def __init__(self, seed: int, nodes: int = 1, machine: Any = None, **settings: int) -> None:
         ids = tuple(f"d{number}" for number in range(1, nodes + 1))
-        self.rng = rng
+        self.rng = rng = RandomSource(seed).fork("drill")
         self.config = Config(election_timeout_ms=TIMEOUT_MS, heartbeat_interval_ms=HEARTBEAT_MS, **settings)
         conditions = NetworkConditions(usual_us=LATENCY_US)
         speed = DiskSpeed(usual_us=LATENCY_US)
@@ -65,6 +72,14 @@ class Drill:
         self.cluster = Cluster(rng, setting)
         self.servers = [Server(self.cluster, host) for host in self.cluster.hosts]
         self._commands = 0
+
+    def __enter__(self) -> Drill:
+        self._muted = MUTED.set(True)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        MUTED.reset(self._muted)
+        self.cluster.close()
 
     @property
     def now_ms(self) -> int:
@@ -162,6 +177,11 @@ class Drill:
         call = Call(self)
         change = Change(server.host.id, part, incarnation=server.host.disk.incarnation, priority=priority)
         self.leader.host.change([change], call)
+        return call
+
+    def transfer(self, target: Server) -> Call:
+        call = Call(self)
+        self.leader.host.transfer(target.host.id, call)
         return call
 
     def isolate(self, server: Server) -> None:
