@@ -44,7 +44,6 @@ def test_plain_manifests_install_and_change_a_cluster(release):
     assert release.containers() == before
 
 
-@pytest.mark.extended
 def test_parent_chart_creates_the_secret(release, tag, tmp_path):
     secret = release.namespace.cluster.quorate("secret", "generate").stdout
     manifest = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "mine"}, "stringData": {"secret": secret}}
@@ -68,14 +67,12 @@ def test_previous_release_upgrades_in_place_and_clients_keep_their_key(outdated,
     assert {outdated.pod(number)["spec"]["containers"][0]["image"] for number in range(3)} == {f"{REPOSITORY}:{tag}"}
 
 
-@pytest.mark.extended
 def test_upgrade_with_a_pinned_feature_level_can_be_rolled_back(outdated, tag):
     with outdated.under_load(), outdated.one_at_a_time():
         outdated.upgrade(image={"repository": REPOSITORY, "tag": tag}, settings={"feature-level": PREVIOUS_LEVEL})
         outdated.roll_back()
 
 
-@pytest.mark.extended
 def test_previous_release_moves_to_the_shared_secret(outdated, tag):
     outdated.upgrade(image={"repository": REPOSITORY, "tag": tag})
     with outdated.clients() as clients, outdated.one_at_a_time():
