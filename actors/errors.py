@@ -192,20 +192,6 @@ class TakesNoSnapshots(UsageError):
         self.machine = machine
 
 
-class NotKeyValue(UsageError):
-    """No longer raised: every cluster has the key-value store. Kept for programs that catch it.
-
-    Attributes:
-        machine: the machine's class name.
-    """
-
-    def __init__(self, machine: str) -> None:
-        super().__init__(
-            f"this cluster runs {machine}, not the key-value store; use propose() with the commands of {machine}"
-        )
-        self.machine = machine
-
-
 class NotWatchable(UsageError):
     """The state machine has no `watcher(query)` method.
 

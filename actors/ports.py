@@ -11,14 +11,6 @@ from typing import Any, Protocol
 
 from pykka import ActorRef
 
-from quorate.raft.machines.protocols import (
-    EncodingMachine as EncodingMachine,  # the first manual sends users here for these
-)
-from quorate.raft.machines.protocols import ReadableMachine as ReadableMachine
-from quorate.raft.machines.protocols import SnapshotMachine as SnapshotMachine
-from quorate.raft.machines.protocols import StateMachine as StateMachine
-from quorate.raft.machines.protocols import TimedMachine as TimedMachine
-from quorate.raft.machines.protocols import WatchableMachine as WatchableMachine
 from quorate.raft.messages import Message, SnapshotChunk
 from quorate.raft.ready import Restored, Write
 from quorate.raft.snapshot import ChunkRequest, Snapshot

@@ -79,7 +79,7 @@ _EXPORTS = {
     "quorate.transport_zmq.wire.limits": "ClientLimits Limits",
 }
 _MODULE_OF = {name: module for module, names in [*_EXPORTS.items(), *errors._EXPORTS.items()] for name in names.split()}
-_SUBMODULES = ("errors", "events", "recipes", "testing", "typed")
+_SUBMODULES = ("errors", "events", "testing")
 
 __all__ = sorted(_MODULE_OF)
 

@@ -99,7 +99,6 @@ from quorate.actors.errors import InvalidGroups as InvalidGroups
 from quorate.actors.errors import LeaseExpired as LeaseExpired
 from quorate.actors.errors import NoMoreNodes as NoMoreNodes
 from quorate.actors.errors import NodeStopped as NodeStopped
-from quorate.actors.errors import NotKeyValue as NotKeyValue
 from quorate.actors.errors import NotReadable as NotReadable
 from quorate.actors.errors import NotRunning as NotRunning
 from quorate.actors.errors import NotWatchable as NotWatchable
@@ -221,6 +220,4 @@ from quorate.transport_zmq.security.allow_list_file import KeyOfAnother as KeyOf
 from quorate.transport_zmq.security.allow_list_file import NotOnList as NotOnList
 from . import errors as errors
 from . import events as events
-from . import recipes as recipes
 from . import testing as testing
-from . import typed as typed

@@ -15,7 +15,7 @@ from .lazy import load
 _EXPORTS = {
     "quorate.actors.errors": (
         "AlreadyRunning ClusterClosed CommandRefused Compacted InvalidGroups LeaseExpired NoMoreNodes NodeStopped "
-        "NotKeyValue NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
+        "NotReadable NotRunning NotWatchable ResultNotKept SessionExpired StoreFull TakesNoSnapshots "
         "NotAppliedHere ReplayDiffers SchemaDiffers TooManyLeases TookEffect Unavailable UnknownNode WrongThread "
         "NotANumber"
     ),

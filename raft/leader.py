@@ -524,6 +524,3 @@ def lost_acknowledged(leader: "Leader", follower: str, next_index: int, now: int
         bound[follower] = bound.get(follower, 0) ^ acknowledged or node.identity.draw()
         leader.append(CONFIGURATION, node.configuration.replaced(incarnations=bound).encode(), now)
     leader.beat(now)
-
-
-FAR_MS = _FAR_MS  # the name in 0.1

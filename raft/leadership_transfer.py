@@ -6,8 +6,6 @@ so that voters grant them even if they hear from a leader or have made a lease p
 within an election timeout, the leader resumes.
 """
 
-from .back_off import MAX_BACK_OFF as MAX_BACK_OFF
-from .back_off import BackOff as BackOff
 from .entries import NOOP
 from .errors import TransferFailed, TransferRefused
 from .messages import TimeoutNow

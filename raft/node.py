@@ -112,11 +112,6 @@ class Node:
         if not (restored.is_witness or id in self.configuration.witnesses):
             from . import leader  # noqa: F401  # at once, because a board may lack the memory later
 
-    # Old names, for applications that drive a node themselves.
-    watch = property(lambda self: self.tracer)
-    room = property(lambda self: self.disk_space)
-    restraint = property(lambda self: self.eligibility)
-
     # Input
 
     def step(self, message: Message, now: int) -> None:

@@ -35,8 +35,6 @@ from quorate.raft.errors import (
 )
 from quorate.raft.members.releases import PROVISIONAL
 
-from .deadline import BACK_OFF_S as BACK_OFF_S
-from .deadline import MAX_BACK_OFF_S as MAX_BACK_OFF_S
 from .deadline import SOON_S, Deadline, Pause
 
 if TYPE_CHECKING:
@@ -287,7 +285,3 @@ class Requester:
         if leader is None or leader in members:
             return None
         return f"the client has no address for the leader, {leader}: add its endpoint, or set the members' client-peers"
-
-
-SHORTEST_READ_S = MIN_READ_S  # the name in 0.1
-patience_s = attempt_timeout_s  # the name in 0.1

@@ -82,6 +82,3 @@ class SyncPolicy:
 
 ALWAYS = SyncPolicy("always", 0)
 NEVER = SyncPolicy("never", None)
-
-
-LONGEST_INTERVAL_MS = MAX_INTERVAL_MS  # the name in 0.1

@@ -38,11 +38,9 @@ from .changes import Changes
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted
 from .launcher import RealLauncher
 from .leadership import BaseJobs
-from .sharing.owner import IDLE_POLL_S as IDLE_POLL_S  # it was here in 0.2
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
 from .sharing.rendezvous import DirectoryRendezvous
-from .sharing.roster import RELOADER_VARIABLES as RELOADER_VARIABLES  # it was here in 0.3
 from .sharing.roster import is_child_of_master, is_child_of_reloader
 
 if TYPE_CHECKING:

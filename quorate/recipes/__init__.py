@@ -8,27 +8,3 @@
 They are built on the public key-value calls, so they work with `Client` and `LocalCluster` alike, and they wait with
 watches. `docs/recipes.md` states their guarantees. Start reading the code at `wait_queue.py`.
 """
-
-from .barrier import AsyncBarrier, Barrier
-from .counter import AsyncCounter, Counter
-from .election import AsyncElection, Election, Leader
-from .errors import AlreadyHeld, NotANumber, NotHeld, PlaceLost
-from .lock import AsyncLock, AsyncSemaphore, Lock, Semaphore
-
-__all__ = [
-    "AlreadyHeld",
-    "AsyncBarrier",
-    "AsyncCounter",
-    "AsyncElection",
-    "AsyncLock",
-    "AsyncSemaphore",
-    "Barrier",
-    "Counter",
-    "Election",
-    "Leader",
-    "Lock",
-    "NotANumber",
-    "NotHeld",
-    "PlaceLost",
-    "Semaphore",
-]

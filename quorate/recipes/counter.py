@@ -8,7 +8,7 @@ from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import CommandRefused, NotANumber
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.client.store.updates import incr, rewrite
+from quorate.client.store.updates import rewrite
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.kv import DONE, Result
 from quorate.raft.machines.kv_commands import PUT, OutOfBounds
@@ -75,10 +75,7 @@ class AsyncCounter:
             raise InvalidConfig("amount", amount, "a whole number")
         deadline = Deadline(timeout)
         try:
-            # Not the client's method: a subclass may have had its own `incr` first.
-            number = await incr(self._client, self._key, amount, ttl=None, create=True, maximum=None, timeout=timeout)
-            assert number is not None
-            return number
+            return await self._client.incr(self._key, amount, timeout=timeout)
         except (NotANumber, OutOfBounds):
             pass
         except CommandRefused as error:

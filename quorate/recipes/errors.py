@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from quorate.actors.errors import NotANumber as NotANumber
 from quorate.raft.errors import FatalError, UsageError
 
 

@@ -4,24 +4,3 @@ docs/typed-commands.md shows how to use them. To read the code, start at `machin
 three subpackages: `safety/` guards a machine across edits and deploys, `releases/` passes the state from one release to
 the next, and `quota/` limits the size of the state.
 """
-
-from .calls import AsyncCalls
-from .declarations import Since, Was, command, query
-from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument, WrongState
-from .machine import Machine
-
-__all__ = [
-    "AsyncCalls",
-    "CommandFailed",
-    "InvalidMachine",
-    "Machine",
-    "NeedsVersion",
-    "Refused",
-    "Since",
-    "UnknownCommand",
-    "Was",
-    "WrongArgument",
-    "WrongState",
-    "command",
-    "query",
-]

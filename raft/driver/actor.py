@@ -13,7 +13,6 @@ from ..ready import Answer, Ready
 from ..snapshot import ChunkRequest, Snapshot
 from .machine_reads import RESTORING, MachineReads
 from .requests import LEASE, STALE, Backup, ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
-from .requests import LINEARIZABLE as LINEARIZABLE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

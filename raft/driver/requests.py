@@ -44,7 +44,7 @@ class ProposeAll:
 
     @property
     def settle(self):
-        """An alias for `reply`."""
+        """`reply`, under the name that `Propose` has for this form of it."""
         return self.reply
 
 

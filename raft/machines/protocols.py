@@ -378,9 +378,6 @@ class TypedMachine(Protocol):
     def trial(self) -> Iterator[bytes]: ...
 
 
-Hooks = TypedMachine  # its name in release 0.3
-
-
 class IndexedWatcher(Protocol):
     """What the store's history needs of a `kv_watchers.Watcher`."""
 

@@ -98,7 +98,7 @@ class StateDigest:
         """Begin to compute the digest of the state as of this entry, which was just applied.
 
         Args:
-            comparable: returns the layout and the content to use instead of a snapshot, see `Hooks.comparable`.
+            comparable: returns the layout and the content to use instead of a snapshot, see `TypedMachine.comparable`.
         """
         self.cancel()
         self.index = index

@@ -7,7 +7,6 @@ import sys
 import pytest
 
 import quorate
-from quorate import client, cluster, recipes, typed
 from tests.api import stub
 from tests.support import installed
 
@@ -20,10 +19,6 @@ def python(program, folder):
 
 
 def test_names_of_every_package_are_exported():
-    assert quorate.LocalCluster is cluster.LocalCluster
-    assert quorate.Client is client.Client
-    assert quorate.Lock is recipes.Lock
-    assert quorate.Machine is typed.Machine
     assert {"LocalCluster", "Client", "AsyncClient", "KeyValue", "Lock", "Simulation", "Machine", "command"} <= set(
         quorate.__all__
     )
@@ -36,7 +31,7 @@ def test_names_of_every_package_are_exported():
     ("line", "broken"),
     [
         ("from quorate import Machine", "quorate.typed"),
-        ("import quorate; hasattr(quorate, 'typed')", "quorate.typed"),
+        ("import quorate; hasattr(quorate, 'events')", "quorate.events"),
         ("from quorate.errors import Refusal", "quorate.transport_zmq.refusal"),
         ("from quorate.django import Cache", "quorate.django.cache"),
     ],

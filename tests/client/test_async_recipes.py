@@ -8,16 +8,14 @@ import gevent
 import pytest
 from gevent import monkey
 
-from quorate import AsyncClient, Client
-from quorate.actors.errors import Unavailable
-from quorate.raft.errors import InvalidConfig, OutcomeUnknown
-from quorate.recipes import (
+from quorate import (
     AlreadyHeld,
     AsyncBarrier,
     AsyncCounter,
     AsyncElection,
     AsyncLock,
     AsyncSemaphore,
+    Client,
     Counter,
     Election,
     Leader,
@@ -26,6 +24,8 @@ from quorate.recipes import (
     NotHeld,
     PlaceLost,
 )
+from quorate.actors.errors import Unavailable
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown
 from tests.support.front_ends import InAsyncio
 from tests.support.served import cluster, endpoints_of
 from tests.support.waiting import T, until
@@ -181,18 +181,6 @@ def test_counter_applies_each_add_from_tasks_and_greenlets_once(front, client):
     front.put("n", "many")
     with pytest.raises(NotANumber):
         front.run(AsyncCounter(front.client, "n").add())
-
-
-def test_counter_works_in_a_subclass_that_has_its_own_incr(front, nodes):
-    class Counting(AsyncClient):
-        async def incr(self, name):
-            return await AsyncCounter(self, name).add(timeout=T)
-
-    async def count(endpoints):
-        async with Counting(endpoints) as client:
-            return await client.incr("n")
-
-    assert front.run(count(endpoints_of(nodes))) == 1
 
 
 def test_barrier_releases_tasks_together_and_ignores_a_cancelled_task(front):

@@ -2,8 +2,7 @@
 
 import gevent
 
-from quorate import Client
-from quorate.recipes import Barrier, Lock
+from quorate import Barrier, Client, Lock
 from tests.support.forked import in_a_fork
 from tests.support.threads import in_a_thread
 from tests.support.waiting import until

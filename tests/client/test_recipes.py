@@ -5,9 +5,9 @@ import sys
 import gevent
 import pytest
 
-from quorate import Client, PortOverloaded
+from quorate import Client, Election, Lock, PortOverloaded
 from quorate.client.store import lease_keepalive
-from quorate.recipes import Election, Lock, wait_queue
+from quorate.recipes import wait_queue
 from quorate.transport_zmq.wire.limits import ClientLimits
 from tests.support.children import PIPE, Child
 from tests.support.daemons import CHECKOUT
@@ -17,7 +17,7 @@ from tests.support.waiting import T, until
 HOLDER = """
 import sys
 import time
-from quorate.recipes import Lock
+from quorate import Lock
 from quorate import Client
 
 with Client(sys.argv[1]) as client, Lock(client, "l", ttl=float(sys.argv[2])) as lock:

@@ -7,13 +7,12 @@ import weakref
 import gevent
 import pytest
 
-from quorate import AlreadyHeld, Client, ClientClosed, InvalidAddress
+from quorate import AlreadyHeld, Barrier, Client, ClientClosed, Election, InvalidAddress, Lock
 from quorate.actors.errors import Unavailable
 from quorate.actors.runtime import background
 from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.client import client as client_module
 from quorate.client.core import Core
-from quorate.recipes import Barrier, Election, Lock
 from tests.support.leaks import no_descriptor_leaked, open_descriptors
 from tests.support.threads import directly, in_a_thread, in_threads
 from tests.support.waiting import until

@@ -6,8 +6,7 @@ import time
 import gevent
 import pytest
 
-from quorate import ClusterClosed, InvalidConfig, LocalCluster, OutcomeUnknown, Unavailable
-from quorate.recipes import Lock
+from quorate import ClusterClosed, InvalidConfig, LocalCluster, Lock, OutcomeUnknown, Unavailable
 from tests.support.forked import in_a_fork
 from tests.support.threads import in_a_thread, in_threads
 from tests.support.waiting import T, until

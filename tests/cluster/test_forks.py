@@ -5,8 +5,7 @@ import os
 import gevent
 import pytest
 
-from quorate import LocalCluster
-from quorate.recipes import Lock
+from quorate import LocalCluster, Lock
 from tests.support.forked import in_a_fork
 from tests.support.waiting import T
 

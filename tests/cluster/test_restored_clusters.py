@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluster, restore
+from quorate import Compacted, InvalidConfig, KeyValue, LeaseExpired, LocalCluster, Lock, restore
 from quorate.actors.storage import bootstrap
 from quorate.actors.storage.new_cluster import EPOCH_S, MachineFailed
 from quorate.actors.storage.real_disk import DirectoryInUse
@@ -16,7 +16,6 @@ from quorate.actors.storage.survivor import recover
 from quorate.client.store import watches
 from quorate.client.store.watches import RestoreDetector, Watch
 from quorate.raft.members.recovery import SKIPPED
-from quorate.recipes import Lock
 from tests.support.waiting import T
 
 ONE = {"n1": ""}

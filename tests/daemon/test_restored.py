@@ -6,9 +6,8 @@ from contextlib import contextmanager
 import gevent
 import pytest
 
-from quorate import AnotherCluster, Compacted
+from quorate import AnotherCluster, Compacted, Lock
 from quorate.client.client import Client
-from quorate.recipes import Lock
 from tests.daemon.commands import run, served
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import Daemon, free_ports, leader_of

@@ -307,7 +307,7 @@ def test_no_events_are_created_without_an_observer(monkeypatch):
 
     assert events(None) == []
     member = Member()
-    assert Node("a", member.node.configuration).watch.level == 0
+    assert Node("a", member.node.configuration).tracer.level == 0
 
 
 @pytest.mark.parametrize("level", LEVELS)

@@ -37,7 +37,7 @@ def sent_by(cluster, id):
 def test_member_removed_while_down_is_notified_and_goes_silent():
     cluster = cluster_without("d")
     cluster.start("d")
-    cluster.nodes["d"].watch.listen(1)
+    cluster.nodes["d"].tracer.listen(1)
 
     before = len(sent_by(cluster, "d"))
     cluster.run(3 * ELECTION_TIMEOUT_MS)

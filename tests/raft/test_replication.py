@@ -314,7 +314,7 @@ def test_follower_with_a_stuck_disk_is_reported_despite_successful_heartbeats():
 
 def observe_events_of(cluster, id, reports):
     """Gather what a node reports about the health of its followers."""
-    cluster.nodes[id].watch.listen(ESSENTIAL)
+    cluster.nodes[id].tracer.listen(ESSENTIAL)
     ready = cluster.nodes[id].ready
 
     def observed():

@@ -486,7 +486,7 @@ def test_full_voter_with_an_unusable_disk_does_not_block_writes(voters, witnesse
     victims = [voter for voter in "bc" if voter in voters]
     for victim in victims:
         if trouble == "is full":
-            cluster.nodes[victim].room.note(cluster.nodes[victim].log.taken_bytes, True)
+            cluster.nodes[victim].disk_space.note(cluster.nodes[victim].log.taken_bytes, True)
         else:
             cluster.disks[victim].instant = False
     log = cluster.nodes["a"].log

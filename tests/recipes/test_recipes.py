@@ -5,27 +5,28 @@ import time
 import gevent
 import pytest
 
-from quorate import Compacted, OutOfBounds, Unavailable
-from quorate.actors.runtime.loop import run
-from quorate.client.store import lease_keepalive
-from quorate.client.store.calls import AsyncKeyValueCalls
-from quorate.client.store.watches import AsyncWatch
-from quorate.raft.errors import InvalidConfig, OutcomeUnknown
-from quorate.recipes import (
+from quorate import (
     AlreadyHeld,
     Barrier,
+    Compacted,
     Counter,
     Election,
     Leader,
     Lock,
     NotANumber,
     NotHeld,
+    OutOfBounds,
     PlaceLost,
     Semaphore,
-    prefix_cache,
-    wait_queue,
+    Unavailable,
 )
+from quorate.actors.runtime.loop import run
+from quorate.client.store import lease_keepalive
+from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.client.store.watches import AsyncWatch
+from quorate.raft.errors import InvalidConfig, OutcomeUnknown
 from quorate.recipes import barrier as barrier_module
+from quorate.recipes import prefix_cache, wait_queue
 from quorate.recipes.prefix_cache import PrefixCache
 from quorate.recipes.wait_queue import FrontWaiter
 from tests.support.local_clusters import others

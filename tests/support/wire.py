@@ -7,9 +7,10 @@ from quorate.raft.entries import COMMAND, NOOP, Entry
 from quorate.raft.membership import MAX_INCARNATION, Configuration
 from quorate.raft.messages import LIMIT, MESSAGES
 from quorate.raft.snapshot import Snapshot
-from quorate.transport_zmq.wire.codec import END, MessagePacker
+from quorate.transport_zmq.wire.codec import MessagePacker
 from quorate.transport_zmq.wire.frame import PEER, Header
 from quorate.transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.wire.rows import END
 
 LIMITS = Limits.of(Config())
 

@@ -7,9 +7,10 @@ import pytest
 from quorate import Simulation
 from quorate.raft.events.observer import EVENTS
 from quorate.raft.follower import Follower
-from quorate.transport_sim.faults import KINDS, partitions
+from quorate.transport_sim.faults import partitions
 from quorate.transport_sim.faults.blows import Aim, Blows, prolong
 from quorate.transport_sim.faults.impossible import deliver_impossible
+from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.faults.pairing import BURST, Pairing
 from quorate.transport_sim.faults.states import FAULTS, IRRELEVANT, STATES, UNPAIRED
 from quorate.transport_sim.faults.tracker import Tracker

@@ -466,7 +466,7 @@ def test_member_without_snapshot_space_votes_and_catches_up_later(seed, monkeypa
         cluster.fill_disk("n3")
         cluster.heal()
         refused = []
-        watch = cluster.node("n3").watch
+        watch = cluster.node("n3").tracer
         refuse = watch.download_refused
         watch.download_refused = lambda snapshot: (refused.append(snapshot), refuse(snapshot))
         cluster.run(20 * cluster.election_timeout_ms)

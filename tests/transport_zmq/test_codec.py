@@ -25,9 +25,10 @@ from quorate.transport_zmq.refusal import (
     VERSION,
     Refusal,
 )
-from quorate.transport_zmq.wire.codec import END, MessagePacker, MessageUnpacker
+from quorate.transport_zmq.wire.codec import MessagePacker, MessageUnpacker
 from quorate.transport_zmq.wire.frame import HEAD_BYTES, PEER, Header, split
 from quorate.transport_zmq.wire.limits import Limits
+from quorate.transport_zmq.wire.rows import END
 from quorate.transport_zmq.wire.versions import CLIENT_ADDRESSES, SENT_FROM
 from tests.golden.wire import samples
 from tests.support import wire

@@ -22,7 +22,6 @@ from .reading import Header, opened
 MAX_EVENTS_DRAWN = 300_000
 """Maximum number of events in a page; browsers can still handle this many."""
 
-MOST_EVENTS_DRAWN = MAX_EVENTS_DRAWN  # the name documented in 0.1.0
 
 _FIRST_MODULE = "main.js"
 _IMPORT = re.compile(r'^import [^;]*? from "\./(?P<module>[a-z]+\.js)";\n', re.MULTILINE)

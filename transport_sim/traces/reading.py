@@ -24,7 +24,6 @@ MAX_LINE_BYTES = 4 << 20
 MAX_EVENTS = 2_000_000
 """Maximum number of events in a trace: about ten minutes of a busy cluster."""
 
-LONGEST_LINE_BYTES, MOST_EVENTS = MAX_LINE_BYTES, MAX_EVENTS  # the names documented in 0.1.0
 
 MAX_MEMBERS = 100
 """Maximum number of members in a trace, including spares."""
@@ -322,7 +321,3 @@ _FIELDS: dict[str, tuple[_Check, ...]] = {
     "cut": _check("links", _is_links, "a list of pairs of ids"),
     "violation": (*_names("promise"), *_check("message", lambda value: isinstance(value, str), "a string")),
 }
-
-
-LARGEST_NUMBER = MAX_NUMBER  # the name in 0.1
-MOST_MEMBERS = MAX_MEMBERS  # the name in 0.1

@@ -220,9 +220,6 @@ def _as_json(value: Any) -> Any:
     return value
 
 
-LONGEST_TEXT = MAX_TEXT_LENGTH  # the name in 0.1
-
-
 # Writes traces: a file appears under its name only when it is complete.
 
 

@@ -10,7 +10,9 @@ from quorate.actors.errors import ResultNotKept
 from quorate.raft.errors import NoEffect, OutcomeUnknown
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.typed import MAX_SKEW_MS, START_MS
-from quorate.typed import Machine, NeedsVersion, Since, UnknownCommand, Was, command
+from quorate.typed.declarations import Since, Was, command
+from quorate.typed.errors import NeedsVersion, UnknownCommand
+from quorate.typed.machine import Machine
 from quorate.typed.safety.schema import FIELDS
 
 from .requests import SimClient

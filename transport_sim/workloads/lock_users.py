@@ -13,7 +13,7 @@ from quorate.actors.errors import ResultNotKept, StoreFull, TooManyLeases, Unava
 from quorate.client.store.lease_keepalive import WATCH_DELAY_S
 from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.machines.session_commands import StoreBytes, plain
-from quorate.recipes import AsyncSemaphore
+from quorate.recipes.lock import AsyncSemaphore
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption

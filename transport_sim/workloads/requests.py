@@ -96,7 +96,7 @@ class SimClient:
     Attributes:
         name: the name of the process.
         shared: a dict shared by all clients of a run. Unlike a global variable, it starts empty in each run.
-        rng: the seeded random number generator; do not use any other. `chance` is an alias.
+        rng: the seeded random number generator; do not use any other.
     """
 
     def __init__(
@@ -113,7 +113,7 @@ class SimClient:
         self._store = store
         self.name = name
         self.shared = shared
-        self.rng = self.chance = rng
+        self.rng = rng
         self._scheduler = scheduler
         self._application = application
         self._made: Request | None = None  # created, but not yielded yet

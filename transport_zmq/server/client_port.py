@@ -793,6 +793,3 @@ class ClientPort:
             about.update(origin(actor.session_machine), members=members, commit_index=commit_index)
             about.update(feature_level=actor.feature_level, traces=self.tracing is not None)
         return {**about, **ways(self._addresses, self._network.security)}
-
-
-LONGEST_WATCH_MS = MAX_WATCH_MS  # the name in 0.1

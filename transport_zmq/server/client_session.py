@@ -9,7 +9,7 @@ from typing import Any
 from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT, WAITING_FRAMES
 from quorate.transport_zmq.statistics import CLIENT_GONE, SLOW_CLIENT, Statistics
 from quorate.transport_zmq.wire.client_codec import ANSWERS, Answer, RowPacker, frame_of
-from quorate.transport_zmq.wire.limits import BATCH_ITEMS
+from quorate.transport_zmq.wire.rows import BATCH_ITEMS
 
 FRAME_BYTES = 256 * 1024  # a frame of answers is sent when it reaches this size
 SLOW_S = 10.0  # a client that reads nothing for this long loses its queued answers

@@ -58,7 +58,6 @@ from quorate.transport_zmq.refusal import MALFORMED, MESSAGE_KIND, TOO_LARGE, TO
 
 from .frame import Header
 from .limits import Limits
-from .rows import END as END
 from .rows import KEPT_BYTES, MAX_ARRAY_LENGTH, long_rows, may_nest
 
 # The message numbers of all wire versions. A number is never reused, and a new number needs a new wire version, because

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from quorate.raft.messages import Message
 
-from .codec import END, MessagePacker
+from .codec import MessagePacker
 from .frame import PEER, Header
-from .rows import FULL_BYTES, FULL_ITEMS
+from .rows import END, FULL_BYTES, FULL_ITEMS
 from .versions import OLDEST
 
 KEPT_HEADERS = 256

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from quorate.raft.config import Config
 
-from .rows import BATCH_ITEMS as BATCH_ITEMS
 from .rows import FULL_BYTES, OVERHEAD_BYTES
 from .rows import FULL_ITEMS as FULL_ITEMS
 

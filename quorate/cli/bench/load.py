@@ -30,7 +30,6 @@ KEYS = 100_000  # per client; they are reused, so that the stored data does not 
 READ_KEYS = 1000  # written before the measurement
 TIMEOUT_S = 10.0  # per request
 WARM_UP_PART = 0.2  # warm-up duration, as a fraction of the measurement
-SLICE_S = 0.05  # unused, but programs may import it
 
 
 @dataclass(frozen=True)

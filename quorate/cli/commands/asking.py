@@ -22,8 +22,6 @@ from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.cli.output import print_json_error
 from quorate.client import environment
-from quorate.client.store.as_json import as_key as as_key
-from quorate.client.store.as_json import as_value as as_value
 from quorate.raft.errors import InvalidConfig, OutcomeUnknown, RaftError, UsageError
 from quorate.raft.machines.kv_commands import OutOfBounds
 from quorate.raft.storage.errors import StorageError

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from .asking import NO, as_key, as_line, asks_servers_or_mesh, tell, with_key
+from quorate.client.store.as_json import as_key
+
+from .asking import NO, as_line, asks_servers_or_mesh, tell, with_key
 
 if TYPE_CHECKING:
     from quorate.client.client import Client

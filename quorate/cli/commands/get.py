@@ -10,10 +10,10 @@ import click
 from quorate.actors.text import lines
 from quorate.cli.options import PathType
 from quorate.cli.output import exit_with_error
-from quorate.client.store.as_json import as_item
+from quorate.client.store.as_json import as_item, as_key, as_value
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 
-from .asking import NO, USAGE, as_key, as_line, as_value, asks_servers_or_mesh, complain, tell, with_key
+from .asking import NO, USAGE, as_line, asks_servers_or_mesh, complain, tell, with_key
 
 if TYPE_CHECKING:
     from quorate.client.client import Client

@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from .asking import NO, as_key, asks, tell, with_key
+from quorate.client.store.as_json import as_key
+
+from .asking import NO, asks, tell, with_key
 
 if TYPE_CHECKING:
     from quorate.client.client import Client

@@ -10,11 +10,12 @@ import click
 
 from quorate.actors.errors import LeaseExpired, ResultNotKept, Unavailable
 from quorate.actors.runtime.loop import run
+from quorate.client.store.as_json import as_key
 from quorate.client.store.types import LeaseInfo
 from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.machines.kv_transactions import MAX_NUMBER
 
-from .asking import NO, as_key, as_line, asks, complain, pause, tell
+from .asking import NO, as_line, asks, complain, pause, tell
 
 if TYPE_CHECKING:
     from quorate.client.client import Client

@@ -20,7 +20,6 @@ from quorate.actors.storage.backup_file import BackupFile, DamagedBackup, FileIs
 from quorate.actors.storage.real_disk import DirectoryInUse, ReadableDirectory
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
-from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.cli.output import exit_with_error
 from quorate.raft.errors import FatalError, InvalidConfig, ProgramTooOld
 from quorate.raft.members.recovery import SKIPPED

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import click
 
 from quorate.actors.errors import LeaseExpired
-from quorate.client.store.as_json import Json
+from quorate.client.store.as_json import Json, as_key
 
-from .asking import NO, as_key, asks_servers_or_mesh, read_value, tell, with_key
+from .asking import NO, asks_servers_or_mesh, read_value, tell, with_key
 from .lease import LEASE_ID, missing
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from quorate.cli.output import PIPE_CLOSED as PIPE_CLOSED
 from quorate.client.store.as_json import as_change
 from quorate.system.jobs import Job, exit_with
 from quorate.system.signals import Signals

@@ -167,9 +167,7 @@ class _Display:
         from quorate.actors.text import lines
 
         violation = failure.violation
-        verdicts = {"hangs": "hangs", "failure": "fails"}  # in the journals of earlier releases
-        broken = verdicts.get(violation.invariant, f"breaks {violation.invariant}")
-        self._console.print(f"seed {violation.seed} {broken}:", style="bold red", end=" ")
+        self._console.print(f"seed {violation.seed} breaks {violation.invariant}:", style="bold red", end=" ")
         self._console.print(lines(violation.message))
         self._console.print(f"  repeat: {lines(failure.command)}", soft_wrap=True)
         if failure.trace is not None:

@@ -18,7 +18,6 @@ from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop
 from quorate.actors.tracing.context import API
 from quorate.client.core import Core, L
-from quorate.client.links import DaemonRequest as DaemonRequest
 from quorate.client.links import Links
 
 if TYPE_CHECKING:
@@ -205,6 +204,3 @@ class DispatchedWaiter(Waiter):
         # A pending query counts against the client's limit. At exit, globals and the event loop may be gone already.
         if not is_finalizing():
             self._waiter.close_soon()
-
-
-Runner = Dispatcher  # the name in 0.2

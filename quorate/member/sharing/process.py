@@ -41,7 +41,6 @@ from quorate.transport_zmq.errors import CannotListen
 
 from .attachment import Attachment
 from .delays import Delays, held_by, silent, unreachable
-from .editions import HEAD_START_S as HEAD_START_S  # it was here in 0.3
 from .editions import Editions
 from .health import Failed, Health, Starting, Working
 from .owner import IDLE_POLL_S, Owner

@@ -8,8 +8,9 @@ other during a rolling upgrade.
 
 from pathlib import Path
 
-from quorate.transport_zmq.wire.codec import END, MessagePacker
+from quorate.transport_zmq.wire.codec import MessagePacker
 from quorate.transport_zmq.wire.frame import PEER, Header
+from quorate.transport_zmq.wire.rows import END
 from quorate.transport_zmq.wire.versions import SENT_FROM
 from tests.golden.wire.samples import CLUSTER, INCARNATION, MESSAGES, NEW_IN
 

@@ -1,6 +1,6 @@
 """The typed machine of the drills, in three releases."""
 
-from quorate.typed import Machine, command, query
+from quorate import Machine, command, query
 
 
 class Journal(Machine):

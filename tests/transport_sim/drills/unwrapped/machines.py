@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
+from quorate import Machine, command, query
 from quorate.raft.machines.kv import KeyValue, Result
-from quorate.typed import Machine, command, query
 
 ADD = b"add"
 
