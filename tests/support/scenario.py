@@ -43,7 +43,7 @@ from quorate.transport_sim.world.machine import addressed
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.places import initial_address
 from quorate.transport_sim.world.rng import RandomSource
-from quorate.transport_sim.world.traffic import Rule, Traffic
+from tests.support.traffic import Rule, Traffic
 
 TIMEOUTS = 20
 """Default timeout of a script's conditions, in election timeouts."""

@@ -6,8 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from quorate.raft.messages import Message
-
-from .network import Network
+from quorate.transport_sim.world.network import Network
 
 
 class Rule:
