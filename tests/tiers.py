@@ -44,6 +44,7 @@ PATHS = {
     "daemon/test_moving.py": EXTENDED,
     "bench": EXTENDED,
     "transport_sim/histories/test_performance.py": EXTENDED,
+    "mutations/test_mutations.py": EXTENDED,
     "transport_sim/explore/test_mutations.py": EXTENDED,
     "transport_sim/traces/test_shrinking.py": EXTENDED,
     # A short form of each real thing.
@@ -55,7 +56,6 @@ PATHS = {
     "faults/test_prefork.py": LONG,
     "upgrade": LONG,
     "transport_sim/test_many_seeds.py": LONG,
-    "mutations/test_mutations.py": LONG,
     "storage/test_kill.py": LONG,
     "daemon/test_joining.py": LONG,
     "daemon/test_key_rotation.py": LONG,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .mutation import Mutation, in_actors, in_core
+from .mutation import BURSTS, Mutation, in_actors, in_core
 
 _IN_PLACE = "tests/raft/test_recovery.py"  # release 0.1 offered this function; `quorate recover` does not use it
 
@@ -81,6 +81,7 @@ CLUSTERS = (
         "machines/revocations",
         "add(name)\n            self.on_revoked()\n",
         "add(name)\n",
+        BURSTS,
     ),
     in_core(
         "the count of kept reply bytes is lost in a restore",

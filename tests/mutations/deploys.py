@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .mutation import Mutation, in_core
+from .mutation import STORIES, Mutation, in_core
 
 _REPLAYS = "tests/deploys/test_replays.py"
 
@@ -66,6 +66,7 @@ DEPLOYS = (
         "driver/certain_reads",
         "return release.is_certain and not (",
         "return not (",
+        "tests/transport_sim/test_scenarios_stops.py",
     ),
     _in_release(
         "seal vouches for any state with the right results",
@@ -106,6 +107,7 @@ DEPLOYS = (
         "members/checksum_comparison",
         "        if differing or (has_majority",
         "        if (differing and not has_majority) or (has_majority",
+        STORIES,
     ),
     Mutation(
         "now() follows a new leader's clock backwards",

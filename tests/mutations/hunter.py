@@ -6,13 +6,14 @@ The bug is applied as its modules are imported, so nothing of the product may be
 from __future__ import annotations
 
 import builtins
+import io
 import json
 import os
 import signal
 import sys
 import time
 from collections.abc import Iterable, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stdout
 from importlib import import_module
 from importlib.machinery import SourceFileLoader
 from importlib.util import spec_from_file_location
@@ -86,8 +87,7 @@ def _violation(seed, timeout_s, family="cluster"):
 def _described(seed, violation):
     if violation is None:
         return ""
-    where = ", drill" if "drill" in violation.message else ""
-    return f"seed {seed}, {violation.invariant}{where}: {violation.message}"
+    return f"seed {seed}, {violation.invariant}: {violation.message}"
 
 
 def survey(edits, family, seeds):
@@ -113,6 +113,18 @@ def survey(edits, family, seeds):
         }
         runs.append(run)
     return runs
+
+
+def survey_tests(edits, paths):
+    """Run tests with sources that have probes, and return what they have reached, or their output if one fails."""
+    import pytest
+
+    hit = set()
+    builtins.__probe__ = hit.add
+    sys.meta_path.insert(0, EditedModules(edited(edits)))
+    with redirect_stdout(io.StringIO()) as output:
+        has_failed = pytest.main(["-xq", "--tb=line", "-pno:xdist", "-pno:cacheprovider", *paths])
+    return {"probes": sorted(hit), "failure": output.getvalue() if has_failed else ""}
 
 
 def first_failure(edits, family, limits):
@@ -179,5 +191,5 @@ def _features(simulation):
 
 if __name__ == "__main__":
     command, *arguments = json.loads(sys.argv[1])
-    commands = {each.__name__: each for each in (hunt, survey, first_failure, features)}
+    commands = {each.__name__: each for each in (hunt, survey, survey_tests, first_failure, features)}
     print(json.dumps(commands[command](*arguments)))

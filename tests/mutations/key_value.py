@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .mutation import Mutation, in_core
+from .mutation import BURSTS, STORIES, Mutation, in_core
 
 WATCHERS = "tests/machines/test_kv_watchers.py"
 LARGE = "tests/machines/test_kv_large.py"
@@ -17,12 +17,14 @@ KEY_VALUE = (
     _in_store("trailing bytes are accepted", "kv_commands", "if at != len(data):", "if False:"),
     _in_store("malformed limits are accepted", "session_table", "len(data) != LIMITS_BYTES", "False"),
     _in_store("restore miscounts previous values", "kv_history", "= _total_bytes(previous)", "= 0"),
-    _in_store("history keeps no summaries", "kv_history", "count == MAX_SUMMARIES", "count != MAX_SUMMARIES"),
+    _in_store("history keeps no summaries", "kv_history", "count == MAX_SUMMARIES", "count != MAX_SUMMARIES", BURSTS),
     _in_store("watch response has no size limit", "kv_watchers", ">= kv_history.MAX_REPORTED_BYTES", "< 0"),
     _in_store("ended watch stays in the index", "kv_watch_index", "del table[key]", "pass"),
     in_core("key-value: ended watch leaks", "driver/blocking_queries", "self._numbers.pop(wait, None)", "pass"),
-    _in_store("new cluster gets no quota", "kv", "self._is_new_cluster = True", "pass"),
-    _in_store("diverged replica keeps running", "state_digest", "raise errors.StateDiffers(self.index)", "pass"),
+    _in_store("new cluster gets no quota", "kv", "self._is_new_cluster = True", "pass", STORIES),
+    _in_store(
+        "diverged replica keeps running", "state_digest", "raise errors.StateDiffers(self.index)", "pass", BURSTS
+    ),
     _in_store("cas does not compare", "kv", "if operation == CAS and held != decoded.expected:", "if False:"),
     _in_store(
         "transaction with an expired lease is applied in part",
@@ -32,6 +34,7 @@ KEY_VALUE = (
         "        for at, (kind, _, _, lease) in enumerate(operations):\n"
         "            if kind == PUT and lease and lease not in self._leases:\n"
         "                [self._operate(*operation) for operation in operations[:at]]\n",
+        BURSTS,
     ),
     _in_store(
         "put leaves a key on its lease",
@@ -41,25 +44,33 @@ KEY_VALUE = (
     ),
     _in_store("leases of one moment expire at once", "kv", "expire(now_ms, is_paced)", "expire(now_ms)", LARGE),
     _in_store("side store misses a level", "sessions", "self._timed_store.__quorate_level__(level)", "pass", LARGE),
-    _in_store("lease expires a millisecond early", "kv_leases", "if until_ms >= now_ms or", "if until_ms > now_ms or"),
+    _in_store(
+        "lease expires a millisecond early", "kv_leases", "if until_ms >= now_ms or", "if until_ms > now_ms or", BURSTS
+    ),
     _in_store(
         "expired lease leaves a key behind",
         "kv",
         "in self._leases.expire(now_ms, is_paced):",
         "in self._leases.expire(now_ms, is_paced)[1:]:",
+        BURSTS,
     ),
     in_core(
         "key-value: leases expire only while clients write",
         "driver/log_timer",
         'self._has_due = hasattr(machine, "due")',
         "self._has_due = False",
+        STORIES,
     ),
     _in_store("range includes its end", "kv", "if end is not None and key >= end", "if end is not None and key > end"),
     _in_store(
-        "split block loses a key", "kv_ranges", "number + 1, block[_BLOCK:])", "number + 1, block[_BLOCK + 1 :])"
+        "split block loses a key",
+        "kv_ranges",
+        "number + 1, block[_BLOCK:])",
+        "number + 1, block[_BLOCK + 1 :])",
+        BURSTS,
     ),
     _in_store("snapshot omits the leases of keys", "kv", "view.items(leases.of.copy())", "view.items({})"),
-    _in_store("snapshot sees later leases", "kv", "view.items(leases.of.copy())", "view.items(leases.of)"),
+    _in_store("snapshot sees later leases", "kv", "view.items(leases.of.copy())", "view.items(leases.of)", BURSTS),
     _in_store(
         "snapshot sees the second change of a key",
         "kv_view",
@@ -72,7 +83,7 @@ KEY_VALUE = (
         "    leases.last = _number(reader)\n",
         "    _number(reader)\n",
     ),
-    _in_store("watch skips a change after a full answer", "kv_watchers", "= overflow[0]", "= overflow[0] + 1"),
+    _in_store("watch skips a change after a full answer", "kv_watchers", "= overflow[0]", "= overflow[0] + 1", BURSTS),
     _in_store(
         "watch repeats a change",
         "kv_history",
@@ -85,7 +96,9 @@ KEY_VALUE = (
         "if history.may_have_trimmed(self.key, self.is_prefix, self._at):",
         "if False:",
     ),
-    _in_store("prefix watch is not woken", "kv_watch_index", "for length in self._lengths:", "for length in ():"),
+    _in_store(
+        "prefix watch is not woken", "kv_watch_index", "for length in self._lengths:", "for length in ():", BURSTS
+    ),
     _in_store("quiet watch gets no progress response", "kv_history", "watcher.on_checkpoint(self)", "pass"),
     _in_store(
         "waiting watch falls behind",
@@ -93,7 +106,7 @@ KEY_VALUE = (
         "remove(self)\n            self._at = max(self._at, history.next)",
         "remove(self)",
     ),
-    _in_store("watch is not woken by a restore", "kv", "replaced.wake_all()", "pass"),
+    _in_store("watch is not woken by a restore", "kv", "replaced.wake_all()", "pass", BURSTS),
     _in_store("watch stops collecting at a reset", "kv_watchers", "self._at >= history.next", "False", WATCHERS),
     _in_store("watch skips the changes in a snapshot", "kv_watchers", "self._at >= history.next", "True", WATCHERS),
     _in_store(
@@ -122,6 +135,7 @@ KEY_VALUE = (
         "kv_snapshot",
         "Lease(ttl_ms, until_ms, kind)",
         "Lease(ttl_ms, until_ms)",
+        BURSTS,
     ),
     _in_store(
         "restore forgets the quota", "kv", "self._quota_bytes = quota_bytes or UNSET", "self._quota_bytes = UNSET"

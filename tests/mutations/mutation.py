@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+BURSTS = "tests/transport_sim/drills/bursts/test_bursts.py"
+STORIES = "tests/transport_sim/drills/unwrapped/test_stories.py"
+
 
 @dataclass(frozen=True)
 class Mutation:

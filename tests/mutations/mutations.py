@@ -26,7 +26,7 @@ from .members_and_reads import MEMBERS_AND_READS
 from .migrations import MIGRATIONS
 from .mirrors import MIRRORS
 from .moving import MOVING
-from .mutation import Mutation, in_actors, in_core
+from .mutation import BURSTS, Mutation, in_actors, in_core
 from .progress import PROGRESS
 from .queues import QUEUES
 from .races import RACES
@@ -354,12 +354,14 @@ MUTATIONS = (
         "machines/session_table",
         "if sequence < session.lowest:\n            return Reply(ANSWERED)",
         "if False:\n            return Reply(ANSWERED)",
+        BURSTS,
     ),
     in_core(
         "session window not checked",
         "machines/session_table",
         "if sequence >= session.lowest + self._limits.window:",
         "if False:",
+        BURSTS,
     ),
     in_core(
         "session replies not bounded by bytes",
@@ -398,6 +400,7 @@ MUTATIONS = (
         "machines/sessions",
         "        if due_ms is not None and entry.stamp_ms > due_ms:\n",
         '        if due_ms is not None and entry.stamp_ms > due_ms and entry.data == b"\\x01":\n',
+        BURSTS,
     ),
     in_actors(
         "session client asks again under another sequence",

@@ -319,6 +319,14 @@ def measure(chosen: Sequence[Mutation], seeds: range, jobs: int | None = None) -
     return lost
 
 
+def summary(chosen: Sequence[Mutation], lost: Sequence[str]) -> str:
+    """Count the catches of random seeds apart, since the author of a scripted test may have known the bug."""
+    found = [mutation for mutation in chosen if mutation.name not in lost]
+    by_tests = sum(bool(mutation.test) for mutation in found)
+    counts = f"{len(found) - by_tests} by random seeds, {by_tests} by scripted tests"
+    return "".join(f"not found: {name}\n" for name in lost) + f"Found {len(found)} of {len(chosen)}: {counts}."
+
+
 def _group(name: str) -> Sequence[Mutation]:
     try:
         return getattr(importlib.import_module(f"tests.mutations.{name}"), name.upper())
@@ -344,11 +352,12 @@ def main() -> int:
     if options.simulate:
         chosen = [replace(mutation, test="") for mutation in chosen]
     if options.record:
+        chosen = [_with_recorded_test(mutation) for mutation in chosen]
         lost = record(chosen, options.seeds, options.jobs)
     else:
         first = random.randrange(POOL, 10**9) if options.first is None else options.first
         lost = measure(chosen, range(first, first + options.seeds), options.jobs)
-    print("".join(f"not found: {name}\n" for name in lost) + f"Found {len(chosen) - len(lost)} of {len(chosen)}.")
+    print(summary(chosen, lost))
     return 1 if lost else 0
 
 

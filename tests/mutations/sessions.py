@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .mutation import Mutation, in_core
+from .mutation import BURSTS, Mutation, in_core
 
 RULES = "tests/machines/test_session_limits.py"
 
@@ -17,6 +17,7 @@ SESSIONS = (
         "machines/session_table",
         "REPLY_OVERHEAD_BYTES = 64",
         "REPLY_OVERHEAD_BYTES = 48",
+        BURSTS,
     ),
     _in_table(
         "command applied again after its reply was dropped",

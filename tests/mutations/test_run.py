@@ -4,7 +4,7 @@ import pytest
 
 from tests.mutations.mutation import Mutation, in_core
 from tests.mutations.mutations import MUTATIONS
-from tests.mutations.run import ROOT, apply, hunt
+from tests.mutations.run import ROOT, apply, hunt, summary
 
 PLACE = "        if node.snapshots.installing is not None:\n            return  # a snapshot is about to"
 
@@ -49,3 +49,9 @@ def test_editing_a_mutated_copy_leaves_the_source_unchanged(tmp_path):
         file.write("# more\n")
 
     assert "# more" not in (ROOT / "raft" / "errors.py").read_text(encoding="utf-8")
+
+
+def test_summary_counts_random_seeds_and_scripted_tests_apart():
+    bugs = [Mutation("a", ()), Mutation("b", (), "test_b.py"), Mutation("c", (), "test_c.py"), Mutation("d", ())]
+
+    assert summary(bugs, ["d"]) == "not found: d\nFound 3 of 4: 1 by random seeds, 2 by scripted tests."

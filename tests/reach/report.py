@@ -2,8 +2,9 @@
 
     python -m tests.reach
 
-Each seed has a cluster run and a service run. The report goes to build/reach/report.md. An interrupted command resumes
-if the source is unchanged. It fails if a seed does, or if unreached.toml does not explain a branch that none reaches.
+Each seed has a cluster run and a service run. The drills and scenarios follow, and are counted apart. The report goes
+to build/reach/report.md. An interrupted command resumes its seeds if the source is unchanged. It fails if a run does,
+or if unreached.toml does not explain a branch that none reaches.
 """
 
 import argparse
@@ -29,6 +30,7 @@ MANY = 1000
 BATCH = 40  # runs in one process
 OUTPUT = logic.ROOT / "build" / "reach"
 EXPLANATIONS = Path(__file__).with_name("unreached.toml")
+SCRIPTED = ("tests/*/drills", "tests/crons", "tests/transport_sim/test_scenarios_*.py")
 
 
 @cache
@@ -39,7 +41,7 @@ def all_branches():
 
 
 def explanations():
-    """Return why no seed reaches a branch, by its file and name."""
+    """Return why nothing reaches a branch, by its file and name."""
     groups = tomllib.loads(EXPLANATIONS.read_text(encoding="utf-8")).get("unreached", [])
     return {(file, name): each["reason"] for each in groups for file, names in each["in"].items() for name in names}
 
@@ -49,20 +51,26 @@ class Reach:
 
     Attributes:
         branches, pairs: the first seed that reached each.
+        scripted: the branches that only drills or scenarios have reached.
     """
 
     def __init__(self):
         self.branches = {}
         self.pairs = {}
+        self.scripted = set()
         self.failures = []
+
+    def _probes(self):
+        """Return edits that put a probe into each branch that no seed has reached yet."""
+        unreached = {}
+        for number, (file, name) in enumerate(all_branches()):
+            if (file, name) not in self.branches:
+                unreached.setdefault(file, {})[number] = name
+        return [(file, logic.source(file), probed(logic.source(file), names)) for file, names in unreached.items()]
 
     def run(self, seeds, jobs):
         keys = list(all_branches())
-        unreached = {}
-        for number, (file, name) in enumerate(keys):
-            if (file, name) not in self.branches:
-                unreached.setdefault(file, {})[number] = name
-        edits = [(file, logic.source(file), probed(logic.source(file), names)) for file, names in unreached.items()]
+        edits = self._probes()
         batches = product([seeds[at : at + BATCH] for at in range(0, len(seeds), BATCH)], ("cluster", "service"))
         with ThreadPoolExecutor(jobs) as pool:
             runs = [run for batch in pool.map(partial(_run_batch, edits), batches) for run in batch]
@@ -74,9 +82,18 @@ class Reach:
             if run["failure"]:
                 self.failures.append(f"{run['family']} {run['failure']}")
 
+    def run_scripted(self):
+        keys = list(all_branches())
+        paths = [str(path) for pattern in SCRIPTED for path in sorted(logic.ROOT.glob(pattern))]
+        run = ask_hunter("survey_tests", self._probes(), paths)
+        self.scripted = {keys[number] for number in run["probes"]}
+        if run["failure"]:
+            self.failures.append(run["failure"])
+
     def missed(self, count):
-        """Return the branches that the first seeds miss, except those inside another such branch."""
+        """Return the branches that the first seeds and the scripted tests miss, except those inside another one."""
         missed = {key: branch for key, branch in all_branches().items() if self.branches.get(key, count) >= count}
+        missed = {key: branch for key, branch in missed.items() if key not in self.scripted}
         return [(file, name) for (file, name), branch in missed.items() if (file, branch.parent) not in missed]
 
 
@@ -104,7 +121,8 @@ def _table(header, rows):
 
 def totals(reach, count):
     def row(title, keys, first_seeds):
-        return title, len(keys), *(sum(first_seeds.get(key, end) < end for key in keys) for end in (FEW, count))
+        by_seeds = [sum(first_seeds.get(key, end) < end for key in keys) for end in (FEW, count)]
+        return title, len(keys), *by_seeds, len(reach.scripted.intersection(keys))
 
     core = set(logic.files(logic.CORE))
     rows = [
@@ -113,7 +131,7 @@ def totals(reach, count):
         row("Branches of `raft/`", [key for key in all_branches() if key[0] in core], reach.branches),
         row("Branches of the member", [key for key in all_branches() if key[0] not in core], reach.branches),
     ]
-    return _table(["", "All", f"{FEW} seeds", f"{count:,} seeds"], rows)
+    return _table(["", "All", f"{FEW} seeds", f"{count:,} seeds", "Only scripted tests"], rows)
 
 
 def report(reach, count):
@@ -132,7 +150,7 @@ def report(reach, count):
         "The first seed with a fault during a state": matrix(FAULTS),
         "The first seed with a state that begins during another": matrix(STATES),
         f"Branches that take more than {FEW} seeds": branch_list(late),
-        "Branches that no seed reaches": branch_list(never),
+        "Branches that nothing reaches": branch_list(never),
     }
     return "\n".join(f"## {title}\n\n{text}\n" for title, text in sections.items())
 
@@ -146,6 +164,7 @@ def main(arguments=None):
     reach = Reach()
     reach.run(range(FEW), options.jobs)
     reach.run(range(FEW, options.seeds), options.jobs)
+    reach.run_scripted()
     (OUTPUT / "report.md").write_text(report(reach, options.seeds), encoding="utf-8")
     unexplained = reach.missed(options.seeds) - explanations().keys()
     print(totals(reach, options.seeds), *reach.failures, sep="\n")

@@ -51,6 +51,10 @@ def test_only_the_outermost_missed_branch_is_listed(monkeypatch):
     assert reach.missed(40) == [("a.py", "Parser.total: for word")]
     assert reach.missed(41) == []
 
+    reach.branches = {("a.py", "Parser.total"): 0}
+    reach.scripted = found.keys() - {("a.py", "Parser.total: if word")}
+    assert reach.missed(40) == [("a.py", "Parser.total: if word")]
+
 
 @pytest.mark.long
 def test_every_explanation_names_a_branch():
