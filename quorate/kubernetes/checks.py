@@ -8,9 +8,10 @@ from collections.abc import Mapping
 from quorate.cli.commands.sizes import parse_size
 from quorate.runtime.machines import MachineFactory
 from quorate.runtime.settings import gather, settle
+from quorate.transport_zmq.security.allow_list import PEER, entry_in
 
 from .api import Object
-from .release import Live, Rejected, Release, annotation
+from .release import Live, Rejected, Release
 
 MIB = 1024 * 1024
 QUOTA_PER_MEMORY = 5 / 32  # 320 MiB in 2 GiB: docs/operate.md#store-quota
@@ -29,23 +30,13 @@ def check_change(release: Release, live: Live) -> None:
     _check_quota(release, live)
     if live.stateful_set is not None:
         _check_immutable(release, live.stateful_set["spec"])
-    running = live.ready_pods
-    if not live.pods and live.stateful_set is not None and live.stateful_set["status"].get("readyReplicas"):
-        running = [live.stateful_set["spec"]["template"]]  # this account may not read pods
-    for pod in running:
+    _check_shared_secret(live)
+    for pod in live.ready_pods:
         if any(volume["name"] == "keys" for volume in pod["spec"]["volumes"]) != release.encrypted:
             raise Rejected(
                 "encryption.enabled cannot change while members run, because those with and without encryption cannot "
                 "talk to each other. Uninstall the release, which keeps its volumes, and install it with the new value"
             )
-    if release.encrypted and release.shared_secret == "use" and live.state.get("encryption") != "secret":
-        if any(annotation(pod, "shared-secret") not in ("accept", "use") for pod in running):
-            raise Rejected(
-                "some members do not have the shared secret yet. Upgrade with encryption.sharedSecret=accept, wait "
-                "until all pods have restarted, and then set it to use"
-            )
-        if running and live.replicas > release.replicas:
-            raise Rejected("change replicas and encryption.sharedSecret in separate upgrades")
     if live.stateful_set is None and not live.pods:
         _check_kept_claims(release, live.kept_claims)
 
@@ -64,6 +55,16 @@ def explicit_quota(release: Release) -> int | None:
     if not quota:
         raise Rejected(f"quota must be a size such as 512Mi, not {release.quota!r}")
     return quota
+
+
+def _check_shared_secret(live: Live) -> None:
+    """Reject a running release whose members know each other by their own keys: no new pod could talk to them."""
+    entries = filter(None, map(entry_in, live.state.get("allowed", "").splitlines()))
+    if (live.stateful_set or live.pods) and any(PEER in entry.roles for entry in entries):
+        raise Rejected(
+            "the members have a key each, and this chart needs the shared secret. Move to it with chart 0.4.0 first: "
+            "docs/kubernetes.md#move-to-the-shared-secret"
+        )
 
 
 def _check_quota(release: Release, live: Live) -> None:

@@ -1,7 +1,4 @@
-"""The members' secret, and what the chart derives from it for clients.
-
-Releases of chart 0.1 have a key for each member instead. They move to the secret in two upgrades, through ACCEPT.
-"""
+"""The members' secret, and what the chart derives from it for clients."""
 
 from __future__ import annotations
 
@@ -22,24 +19,20 @@ from .api import Kubernetes, Object
 from .membership import Nodes
 from .release import CLIENT_PORT, Live, Rejected, Release
 
-OFF, AWAITED, KEYS, ACCEPT, SECRET = "off", "awaited", "keys", "accept", "secret"
-# Raft trusts its members, so the admin role lets them do nothing that they could not do without it.
-MEMBER_ROLES = "peer,admin"
+OFF, AWAITED, SECRET = "off", "awaited", "secret"
 CLIENT_KEY = "client.key"
 
 
 class Credentials:
-    """Loads the members' secret or keys, and creates the secret if the cluster has never had one.
+    """Loads the members' secret, and creates it if the cluster has never had one.
 
     Attributes:
-        stage: OFF, AWAITED (the user's Secret does not exist yet), KEYS, ACCEPT (members present their keys, but
-            accept the secret) or SECRET.
+        stage: OFF, AWAITED (the user's Secret does not exist yet) or SECRET.
     """
 
     def __init__(self, release: Release, live: Live, kubernetes: Kubernetes) -> None:
         self._release, self._live, self._kubernetes = release, live, kubernetes
         self.stage = OFF
-        self._keys: dict[str, KeyPair] = {}
         self._secrets: Secrets | None = None
         if not release.encrypted:
             return
@@ -47,26 +40,13 @@ class Credentials:
         if release.existing_secret and not (live.stateful_set or live.pods or self._secret_object()):
             self.stage = AWAITED  # a parent chart creates it only after the hook
             return
-        keys_name = release.existing_secret or f"{release.name}-keys"
-        for file, text in _entries(kubernetes.get("Secret", keys_name)).items():
-            if file.endswith(".key") and release.ordinal(member := file.removesuffix(".key")) >= 0:
-                self._keys[member] = _key_pair(keys_name, file, text)
-        self.stage = self._next_stage()
-        if self.stage != KEYS:
-            self._secrets = self._load_secrets()
-        if self.stage != SECRET and (missing := [f"{m}.key" for m in release.members() if m not in self._keys]):
-            raise Rejected(f"the Secret {keys_name} has no {', '.join(missing)}")
+        self.stage = SECRET
+        self._secrets = self._load_secrets()
 
     def connect(self) -> Client:
-        """Return an admin client of all pods. It discovers nothing, so an answer proves that a pod has these keys."""
+        """Return an admin client of all pods. It discovers nothing, so an answer proves that a pod has the secret."""
         members = self._release.members(self._live.size)
-        if self.stage in (KEYS, ACCEPT):
-            members = [member for member in members if member in self._keys]
         endpoints = [self._release.address(member, CLIENT_PORT) for member in members]
-        if self.stage in (KEYS, ACCEPT):
-            keys = [self._keys[member] for member in members]
-            public = [key.public for key in keys]
-            return Client(endpoints, machine=None, discover=False, keys=keys[0], server_keys=public)
         token = None if self._secrets is None else Token.of_secret_holder(self._secrets).encode()
         return Client(endpoints, machine=None, discover=False, token=token)
 
@@ -74,7 +54,6 @@ class Credentials:
         """Return the entries of NAME-cluster that tell pods how to authenticate."""
         if self.stage == AWAITED:  # pods mount the allow-list, so none starts until the controller has published it
             return {"encryption": self._live.state.get("encryption"), "secrets": None, "allowed": None}
-        has_keys = self.stage in (KEYS, ACCEPT)
         fingerprints = [] if self._secrets is None else self._secrets.fingerprints
         current = self._live.state.get("secrets", "").split()
         if self._live.ready_pods and not nodes and current and not set(current) & set(fingerprints):
@@ -86,35 +65,24 @@ class Credentials:
             "encryption": self.stage,
             "secrets": " ".join(fingerprints),
             "secret-file": "/run/quorate/shared/secret" if fingerprints else None,
-            "key-file": "/run/quorate/member.key" if has_keys else None,
-            "server-keys": self._server_keys(nodes) if has_keys else None,
-            "allowed": self._allow_list(nodes),
+            "allowed": self._allow_list(),
         }
 
     def publish_for_clients(self, nodes: Nodes) -> None:
         """Update the ConfigMap and the Secret NAME-client."""
         if self.stage == AWAITED:
             return
-        release, kubernetes, is_on = self._release, self._kubernetes, self.stage != OFF
+        release, kubernetes, secrets = self._release, self._kubernetes, self._secrets
         name = f"{release.name}-client"
         variables = {
             "QUORATE_ENDPOINTS": ",".join(release.address(member, CLIENT_PORT) for member in release.members()),
-            "QUORATE_SERVER_KEY": self._server_keys(nodes) if is_on else None,
-            "QUORATE_CLIENT_KEY_FILE": f"/etc/quorate/{CLIENT_KEY}" if is_on else None,
+            "QUORATE_SERVER_KEY": None if secrets is None else _server_key(secrets, nodes),
+            "QUORATE_CLIENT_KEY_FILE": None if secrets is None else f"/etc/quorate/{CLIENT_KEY}",
         }
         store(kubernetes, "ConfigMap", name, kubernetes.get("ConfigMap", name), variables)
-        if self.stage == SECRET and self._secrets is not None:
-            token = Token.create(self._secrets, CLIENT, CLIENT).encode()
+        if secrets is not None:
+            token = Token.create(secrets, CLIENT, CLIENT).encode()
             store(kubernetes, "Secret", name, kubernetes.get("Secret", name), {"token": _encoded(token)})
-
-    def _next_stage(self) -> str:
-        release, state = self._release, self._live.state
-        stage = state.get("encryption") or (KEYS if f" {MEMBER_ROLES} " in state.get("allowed", "") else OFF)
-        if stage == OFF:  # nothing is running with encryption, so use what there is
-            stage = KEYS if self._keys and SECRET not in _entries(self._secret_object()) else SECRET
-        if release.shared_secret == "use":
-            return SECRET
-        return ACCEPT if release.shared_secret == "accept" and self._keys else stage
 
     @property
     def _secret_name(self) -> str:
@@ -128,7 +96,7 @@ class Credentials:
         text = _entries(found).get(SECRET)
         if text is None:
             live = self._live
-            if (live.pods and live.state.get("secrets")) or (self.stage == SECRET and live.ready_pods):
+            if (live.pods and live.state.get("secrets")) or live.ready_pods:
                 raise Rejected(
                     f"the Secret {name} has no entry `secret`, but the members use one. Put it back; running pods "
                     "may still have it in /run/quorate/shared/secret"
@@ -142,25 +110,11 @@ class Credentials:
             print(f"created the Secret {name}")
         return Secrets(text, f"the Secret {name}")
 
-    def _server_keys(self, nodes: Nodes) -> str:
-        if self.stage != SECRET or self._secrets is None:
-            return " ".join(self._keys[member].public for member in self._release.members())
-        # During a rotation, mounted files lag behind the Secret, so name the key that most members present.
-        keys = dict(zip(self._secrets.fingerprints, self._secrets.member_keys, strict=True))
-        presented = [keys[first] for node in nodes.values() for first in node.get("secrets", ())[:1] if first in keys]
-        return mode(presented or keys.values())
-
-    def _allow_list(self, nodes: Nodes) -> str:
+    def _allow_list(self) -> str:
         if self.stage == OFF:
             return ""
-        release = self._release
-        lines = [f"{member} {MEMBER_ROLES} {key.public}" for member, key in self._keys.items() if self.stage != SECRET]
-        if not nodes.keys() >= set(release.members()):
-            # Members reload this list, so it keeps their previous keys until all of them answer with the current ones.
-            previous = filter(None, map(entry_in, self._live.state.get("allowed", "").splitlines()))
-            lines += [f"{entry.name} {MEMBER_ROLES} {entry.key}" for entry in previous if "peer" in entry.roles]
-        lines = [*sorted(set(lines)), f"{CLIENT} {CLIENT} {self._client_key().public}"]
-        lines += [_line(name, grant) for name, grant in release.clients.items()]
+        lines = [f"{CLIENT} {CLIENT} {self._client_key().public}"]
+        lines += [_line(name, grant) for name, grant in self._release.clients.items()]
         owners: dict[str, str] = {}
         for entry in filter(None, map(entry_in, lines)):
             if entry.key in owners:
@@ -175,7 +129,9 @@ class Credentials:
         if text is None:
             text = zmq.curve_keypair()[1].decode() + "\n"
             store(self._kubernetes, "Secret", name, found, {CLIENT_KEY: _encoded(text)})
-        return _key_pair(name, CLIENT_KEY, text)
+        if not is_key(text.strip()):
+            raise Rejected(f"{CLIENT_KEY} in the Secret {name} is not a key; create one with `quorate keys generate`")
+        return KeyPair(text.strip().encode())
 
 
 def store(kubernetes: Kubernetes, kind: str, name: str, current: Object | None, data: Mapping[str, str | None]) -> None:
@@ -184,6 +140,13 @@ def store(kubernetes: Kubernetes, kind: str, name: str, current: Object | None, 
         kubernetes.create(kind, name, {"data": {key: value for key, value in data.items() if value is not None}})
     elif any(current.get("data", {}).get(key) != value for key, value in data.items()):
         kubernetes.update(kind, current, data)
+
+
+def _server_key(secrets: Secrets, nodes: Nodes) -> str:
+    """Return the key that most members present: during a rotation, mounted files lag behind the Secret."""
+    keys = dict(zip(secrets.fingerprints, secrets.member_keys, strict=True))
+    presented = [keys[first] for node in nodes.values() for first in node.get("secrets", ())[:1] if first in keys]
+    return mode(presented or keys.values())
 
 
 def _check_clients(clients: Mapping[str, Object]) -> None:
@@ -201,12 +164,6 @@ def _check_clients(clients: Mapping[str, Object]) -> None:
 
 def _line(name: str, grant: Object) -> str:
     return f"{name} {','.join(grant['roles'])} {grant['key']}"
-
-
-def _key_pair(name: str, file: str, text: str) -> KeyPair:
-    if not is_key(text.strip()):
-        raise Rejected(f"{file} in the Secret {name} is not a key; create one with `quorate keys generate`")
-    return KeyPair(text.strip().encode())
 
 
 def _entries(found: Object | None) -> dict[str, str]:

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from http import HTTPStatus
 
-from .api import Kubernetes, KubernetesError, Object
+from .api import Kubernetes, Object
 
 PEER_PORT, CLIENT_PORT = 7101, 7201
 MAX_REPLICAS = 15  # as in values.schema.json
@@ -27,7 +26,6 @@ class Release:
     replicas: int
     encrypted: bool
     existing_secret: str
-    shared_secret: str  # auto, accept or use
     clients: dict[str, Object]  # {"ann": {"key": "PUBLIC KEY", "roles": ["client"]}}
     claim: Object | None  # the volume claim template; None without persistence
     restores: bool
@@ -100,12 +98,5 @@ def _birth(found: Object) -> str:
 
 
 def _existing(kubernetes: Kubernetes, kind: str, names: Iterable[str]) -> list[Object]:
-    found = []
-    for name in names:
-        try:
-            found.append(kubernetes.get(kind, name))
-        except KubernetesError as error:
-            # A `jobs.serviceAccountName` made for chart 0.1 may read no pods, and only the claims in use.
-            if error.code != HTTPStatus.FORBIDDEN or (kind != "Pod" and not found):
-                raise
+    found = [kubernetes.get(kind, name) for name in names]
     return [each for each in found if each is not None]

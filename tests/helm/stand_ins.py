@@ -21,7 +21,6 @@ def release(replicas=3, **changes):
         "revision": repr((replicas, changes)),
         "encrypted": True,
         "existing_secret": "",
-        "shared_secret": "auto",
         "clients": {},
         "claim": claim(),
         "restores": False,
@@ -36,12 +35,9 @@ def release(replicas=3, **changes):
 class Kubernetes:
     def __init__(self):
         self.objects = {}
-        self.forbidden = set()  # kinds
         self._changes = 0
 
     def get(self, kind, name):
-        if kind in self.forbidden:
-            raise KubernetesError(403, "forbidden")
         return copy.deepcopy(self.objects.get((kind, name)))
 
     def create(self, kind, name, content):
@@ -77,20 +73,20 @@ class Kubernetes:
     def remove(self, *kinds):
         self.objects = {key: each for key, each in self.objects.items() if key[0] not in kinds}
 
-    def start(self, replicas=3, **annotations):
+    def start(self, replicas=3):
         """Create the StatefulSet, and its claims and ready pods."""
         self.remove("StatefulSet", "Pod")
         spec = {
             "replicas": replicas,
             "selector": {"matchLabels": LABELS},
             "updateStrategy": {"type": "RollingUpdate"},
-            "template": {"metadata": {}, "spec": {"volumes": [{"name": "keys"}]}},
+            "template": {"metadata": {}},
             "volumeClaimTemplates": [claim()],
         }
-        status = {"observedGeneration": 1, "updateRevision": "new", "readyReplicas": replicas}
+        status = {"observedGeneration": 1, "updateRevision": "new"}
         self.create("StatefulSet", "q", {"metadata": {"generation": 1}, "spec": spec, "status": status})
         for ordinal in range(replicas):
-            self.put_pod(ordinal, "new", "ready", **annotations)
+            self.put_pod(ordinal, "new", "ready")
             if ("PersistentVolumeClaim", f"data-q-{ordinal}") not in self.objects:
                 self.create("PersistentVolumeClaim", f"data-q-{ordinal}", {})
 
@@ -103,7 +99,7 @@ class Kubernetes:
             "metadata": {
                 "name": f"q-{ordinal}",
                 "labels": {"controller-revision-hash": revision},
-                "annotations": {f"quorate/{name.replace('_', '-')}": value for name, value in annotations.items()},
+                "annotations": {f"quorate/{name}": value for name, value in annotations.items()},
             },
             "spec": {"volumes": [{"name": "keys"}]},
             "status": {

@@ -115,7 +115,7 @@ def test_hook_validates_the_settings_that_members_get():
 
 
 def test_rendered_chart_is_short():
-    assert len(rendered({}).splitlines()) < 650  # chart 0.1 had 1,347 lines
+    assert len(rendered({}).splitlines()) < 650
 
 
 def test_changed_values_rename_every_job():
@@ -133,8 +133,8 @@ def test_chart_renders_no_secret():
 
 def test_reused_values_of_the_previous_chart_render_the_same_pods(tmp_path):
     chart = shutil.copytree(CHART, tmp_path / "quorate")
-    shutil.copy(Path(__file__).with_name("values-0.1.yaml"), chart / "values.yaml")  # as --reuse-values does
-    values = VALUES["backups"] | VALUES["monitored"] | {"resources": {"limits": {"memory": "2Gi"}}}
+    shutil.copy(Path(__file__).with_name("values-0.4.0.yaml"), chart / "values.yaml")  # as --reuse-values does
+    values = VALUES["backups"] | VALUES["monitored"]
     done = run(f"{VERSIONS[-1]}/bin/helm", "template", "q", chart, "--values=-", given=json.dumps(values))
     assert done.returncode == 0, done.stderr
     assert by_name(read(done.stdout))[MEMBERS] == by_name(read(rendered(values)))[MEMBERS]
@@ -240,11 +240,6 @@ def test_pods_restart_only_when_member_values_change():
 def test_immutable_fields_do_not_depend_on_the_chart_version():
     (claim,) = objects("defaults")[MEMBERS]["spec"]["volumeClaimTemplates"]
     assert "labels" not in claim["metadata"]
-
-
-def test_container_mounts_only_the_key_of_its_member():
-    mounts = objects("defaults")[MEMBERS]["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]
-    assert [mount["subPathExpr"] for mount in mounts if mount["name"] == "keys"] == ["$(QUORATE_NAME).key"]
 
 
 def test_jobs_can_access_only_named_objects():

@@ -4,7 +4,6 @@ import copy
 import json
 
 import pytest
-import zmq
 
 from quorate import AllowList, InvalidChange, KeyPair
 from quorate.kubernetes import controller, membership
@@ -43,20 +42,6 @@ def running(kubernetes, members):
     members.nodes = cluster(*THREE)
     Controller(release(), kubernetes).reconcile()
     members.changes.clear()
-    return kubernetes
-
-
-@pytest.fixture
-def on_keys(kubernetes, members):
-    """A release of three as chart 0.1 left it."""
-    keys = {f"q-{ordinal}.key": zmq.curve_keypair()[1].decode() + "\n" for ordinal in range(5)}
-    kubernetes.put_secret("q-keys", keys)
-    kubernetes.put_secret("q-client", {"client.key": zmq.curve_keypair()[1].decode() + "\n"})
-    allowed = "".join(f"{file[:-4]} peer,admin {public(key)}\n" for file, key in keys.items())
-    state = {"peers": "", "join": "true", "replicas": "3", "allowed": allowed}
-    kubernetes.create("ConfigMap", "q-cluster", {"data": state})
-    kubernetes.start()
-    members.nodes = cluster(*THREE)
     return kubernetes
 
 
@@ -203,14 +188,6 @@ def test_client_with_the_key_of_another_is_rejected(running):
         prepare(release(clients={"ann": {"key": key, "roles": ["admin"]}}), running)
 
 
-def test_account_that_cannot_read_pods_still_guards_and_adds_members(running, members):
-    running.forbidden.add("Pod")
-    with pytest.raises(Rejected, match=r"encryption\.enabled"):
-        prepare(release(encrypted=False), running)
-    members.nodes = cluster(*THREE, new=["q-3"])
-    assert Controller(release(4), running).reconcile() == ("add", "q-3")
-
-
 # Credentials
 
 
@@ -253,22 +230,22 @@ def test_replaced_or_deleted_secret_is_reported_and_not_passed_on(running, membe
 
 
 @pytest.mark.parametrize("restores", [False, True])
-def test_install_waits_for_the_secret_of_a_parent_chart(on_keys, members, restores):
-    on_keys.remove("StatefulSet", "Pod", "PersistentVolumeClaim", "Secret")  # leaves an outdated ConfigMap
+def test_install_waits_for_the_secret_of_a_parent_chart(running, members, restores):
+    running.remove("StatefulSet", "Pod", "PersistentVolumeClaim", "Secret")  # leaves an outdated ConfigMap
     members.nodes = {}
     child = release(existing_secret="parents", restores=restores)
-    prepare(child, on_keys)
-    assert (state(on_keys)["restore"] == "true") == restores
-    assert "allowed" not in state(on_keys)
+    prepare(child, running)
+    assert (state(running)["restore"] == "true") == restores
+    assert "allowed" not in state(running)
 
-    on_keys.start()
-    on_keys.remove("Pod")
+    running.start()
+    running.remove("Pod")
     with pytest.raises(Rejected, match="parents needs an entry `secret`"):
-        Controller(child, on_keys).reconcile()
-    on_keys.put_secret("parents", {"secret": secret.generate()})
-    Controller(child, on_keys).reconcile()
-    assert {"allowed", "secret-file"} <= state(on_keys).keys()
-    assert bootstraps(on_keys) != restores
+        Controller(child, running).reconcile()
+    running.put_secret("parents", {"secret": secret.generate()})
+    Controller(child, running).reconcile()
+    assert {"allowed", "secret-file"} <= state(running).keys()
+    assert bootstraps(running) != restores
 
 
 def test_documented_restore_deletes_the_job_with_the_claims_and_keeps_the_secrets():
@@ -281,40 +258,19 @@ def test_no_secret_is_created_without_encryption(kubernetes):
     assert [*kubernetes.data("ConfigMap", "q-client")] == ["QUORATE_ENDPOINTS"]
 
 
-def test_release_of_the_previous_chart_keeps_its_keys(on_keys, allowed):
-    before, client = allowed().grants, on_keys.data("Secret", "q-client")
-    prepare(release(), on_keys)
-    assert before.items() < allowed().grants.items()
-    assert on_keys.data("Secret", "q-client") == client
-    assert ("Secret", "q-secret") not in on_keys.objects
-    assert on_keys.data("ConfigMap", "q-client")["QUORATE_SERVER_KEY"].split() == [*before][:3]
+def test_members_with_a_key_each_are_rejected_while_they_run(running, allowed):
+    state_now = running.objects["ConfigMap", "q-cluster"]["data"]
+    state_now["allowed"] += "".join(f"{id} peer,admin {KeyPair.generate().public}\n" for id in THREE)
+    del running.objects["Secret", "q-secret"]
+    before = copy.deepcopy(running.objects)
+    with pytest.raises(Rejected, match=r"a key each.* with chart 0\.4\.0 first"):
+        prepare(release(), running)
+    assert running.objects == before
 
-
-def test_existing_secret_with_member_keys_works_on_a_new_install(on_keys):
-    on_keys.put_secret("mine", on_keys.data("Secret", "q-keys"))
-    on_keys.remove("StatefulSet", "Pod", "PersistentVolumeClaim", "ConfigMap")
-    with pytest.raises(Rejected, match=r"mine has no q-5\.key"):
-        prepare(release(6, existing_secret="mine"), on_keys)
-    prepare(release(existing_secret="mine"), on_keys)
-    assert "key-file" in state(on_keys)
-    assert "secret-file" not in state(on_keys)
-
-
-def test_move_to_the_secret_takes_two_steps_and_then_retires_the_keys(on_keys, members, allowed):
-    with pytest.raises(Rejected, match="sharedSecret=accept"):
-        prepare(release(shared_secret="use"), on_keys)
-    prepare(release(shared_secret="accept"), on_keys)
-    assert {"key-file", "secret-file"} <= state(on_keys).keys()
-
-    on_keys.start(shared_secret="accept")
-    members.nodes = cluster(*THREE, away=["q-0"])  # it still presents its own key
-    prepare(release(shared_secret="use"), on_keys)
-    assert "key-file" not in state(on_keys)
-    assert allowed().keys_of("q-0", "peer")
-
-    members.nodes = cluster(*THREE)
-    Controller(release(), on_keys).reconcile()  # even without the value
+    running.remove("StatefulSet", "Pod")  # once all have stopped, they can start on a new secret
+    prepare(release(), running)
     assert [grant.name for grant in allowed().grants.values()] == ["client"]
+    assert (state(running)["encryption"], bootstraps(running)) == ("secret", False)
 
 
 # Membership

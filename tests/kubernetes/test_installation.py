@@ -71,16 +71,3 @@ def test_upgrade_with_a_pinned_feature_level_can_be_rolled_back(outdated, tag):
     with outdated.under_load(), outdated.one_at_a_time():
         outdated.upgrade(image={"repository": REPOSITORY, "tag": tag}, settings={"feature-level": PREVIOUS_LEVEL})
         outdated.roll_back()
-
-
-def test_previous_release_moves_to_the_shared_secret(outdated, tag):
-    outdated.upgrade(image={"repository": REPOSITORY, "tag": tag})
-    with outdated.clients() as clients, outdated.one_at_a_time():
-        for step in ("accept", "use"):
-            outdated.upgrade(encryption={"sharedSecret": step})
-            clients.write()
-        outdated.namespace.kubectl("delete", "secret", f"{NAME}-keys")
-        outdated.restart(0)
-        clients.write()
-    clients.check(outdated.access())
-    clients.check(outdated.access(outdated.namespace.secret(f"{NAME}-client")["token"]))

@@ -22,10 +22,8 @@ encryption:
   # Authenticate and encrypt with CurveZMQ. If disabled, anyone who reaches the ports can read and change everything.
   enabled: true
   # A Secret whose entry `secret` is the output of `quorate secret generate`. If empty, the chart creates one, once.
-  # A Secret with a key for each member, as PODNAME.key, works too. A new release waits until it exists.
+  # A new release waits until it exists.
   existingSecret: ""
-  # Moves a release that has a key for each member to the shared secret: upgrade with `accept`, then with `use`.
-  sharedSecret: auto
   # Additional clients, with the public key that `quorate keys generate` prints:
   #   ann: {key: "PUBLIC KEY", roles: [client, admin]}
   clients: {}

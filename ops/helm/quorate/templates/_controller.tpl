@@ -13,7 +13,6 @@
   "replicas" (int .Values.replicas)
   "encrypted" .Values.encryption.enabled
   "existing_secret" .Values.encryption.existingSecret
-  "shared_secret" (.Values.encryption.sharedSecret | default "auto")
   "clients" (.Values.encryption.clients | default dict)
   "claim" (ternary (include "quorate.claim" . | fromYaml) nil .Values.persistence.enabled)
   "restores" (and .Release.IsInstall (not (empty .Values.restore.from)))
@@ -79,7 +78,9 @@ rules:
   {{- end }}
   - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch], resourceNames: [{{ $name }}-cluster, {{ $name }}-client]}
   {{- if $.Values.encryption.enabled }}
-  - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ include "quorate.keys" $ | quote }}]}
+  {{- with $.Values.encryption.existingSecret }}
+  - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ quote . }}]}
+  {{- end }}
   - {apiGroups: [""], resources: [secrets], verbs: [get, create, patch], resourceNames: [{{ $name }}-client{{ if not $.Values.encryption.existingSecret }}, {{ $name }}-secret{{ end }}]}
   {{- end }}
 ---

@@ -1,6 +1,6 @@
 {{- /*
 `helm upgrade --reuse-values` replaces values.yaml with that of the installed chart, so a value that is newer than
-chart 0.1 may be missing, and needs its default in the template too.
+that chart may be missing, and needs its default in the template too.
 */}}
 
 {{- /* The longest suffix is that of the jobs of a CronJob. */}}
@@ -146,16 +146,8 @@ priorityClassName: {{ quote . }}
 {{- end }}
 {{- end }}
 
-{{- /*
-The cluster has the shared secret or, if chart 0.1 installed it, a key for each member. Templates cannot know which, so
-pods mount both as optional, and the ConfigMap NAME-cluster names the files to use.
-*/}}
 {{- define "quorate.secret" -}}
 {{ default (printf "%s-secret" (include "quorate.name" .)) .Values.encryption.existingSecret }}
-{{- end }}
-
-{{- define "quorate.keys" -}}
-{{ default (printf "%s-keys" (include "quorate.name" .)) .Values.encryption.existingSecret }}
 {{- end }}
 
 {{- /* A variable from NAME-cluster: (list $ variable key optional) */}}
@@ -170,8 +162,6 @@ pods mount both as optional, and the ConfigMap NAME-cluster names the files to u
   valueFrom: {configMapKeyRef: {name: "{{ include "quorate.name" . }}-client", key: QUORATE_ENDPOINTS}}
 {{- if .Values.encryption.enabled }}
 {{ include "quorate.state" (list . "QUORATE_SECRET_FILE" "secret-file" true) }}
-{{ include "quorate.state" (list . "QUORATE_CLIENT_KEY_FILE" "key-file" true) }}
-{{ include "quorate.state" (list . "QUORATE_SERVER_KEY" "server-keys" true) }}
 {{- end }}
 {{- end }}
 
@@ -184,10 +174,6 @@ pods mount both as optional, and the ConfigMap NAME-cluster names the files to u
 {{- define "quorate.admin.volume" -}}
 {{- if .Values.encryption.enabled -}}
 - name: admin
-  projected:
-    defaultMode: 0440
-    sources:
-      - secret: {name: {{ include "quorate.secret" . | quote }}, optional: true, items: [{key: secret, path: shared/secret}]}
-      - secret: {name: {{ include "quorate.keys" . | quote }}, optional: true, items: [{key: "{{ include "quorate.name" . }}-0.key", path: member.key}]}
+  secret: {secretName: {{ include "quorate.secret" . | quote }}, optional: true, defaultMode: 0440, items: [{key: secret, path: shared/secret}]}
 {{- end }}
 {{- end }}

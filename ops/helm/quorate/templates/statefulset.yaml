@@ -20,8 +20,8 @@ spec:
       labels:
         {{- include "quorate.podLabels" (list . "member") | nindent 8 }}
       annotations:
+        {{- /* An annotation, so that a change never reaches a running pod. */}}
         quorate/settings: {{ include "quorate.settings" . | quote }}
-        quorate/shared-secret: {{ .Values.encryption.sharedSecret | default "auto" }}
         {{- if .Values.diagnosticMode }}
         quorate/diagnostic: "true"
         {{- end }}
@@ -92,7 +92,6 @@ spec:
             {{- include "quorate.state" (list . "QUORATE_JOIN" "join" false) | nindent 12 }}
             {{- if .Values.encryption.enabled }}
             {{- include "quorate.state" (list . "QUORATE_SECRET_FILE" "secret-file" true) | nindent 12 }}
-            {{- include "quorate.state" (list . "QUORATE_KEY_FILE" "key-file" true) | nindent 12 }}
             - {name: QUORATE_ALLOW_LIST, value: /etc/quorate/allowed}
             {{- end }}
             {{- with .Values.extraEnv }}
@@ -120,8 +119,7 @@ spec:
             - {name: data, mountPath: /var/lib/quorate}
             - {name: settings, mountPath: /etc/quorate, readOnly: true}
             {{- if .Values.encryption.enabled }}
-            - {name: shared-secret, mountPath: /run/quorate/shared, readOnly: true}
-            - {name: keys, mountPath: /run/quorate/member.key, subPathExpr: $(QUORATE_NAME).key, readOnly: true}
+            - {name: keys, mountPath: /run/quorate/shared, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
@@ -136,10 +134,8 @@ spec:
               - downwardAPI: {items: [{path: quorate.toml, fieldRef: {fieldPath: "metadata.annotations['quorate/settings']"}}]}
               - configMap: {name: {{ $name }}-cluster, items: [{key: allowed, path: allowed}]}
         {{- if .Values.encryption.enabled }}
-        - name: shared-secret
+        - name: keys # by this name, the hook of this chart and of the previous one knows an encrypted pod
           secret: {secretName: {{ include "quorate.secret" . | quote }}, optional: true, defaultMode: 0440, items: [{key: secret, path: secret}]}
-        - name: keys
-          secret: {secretName: {{ include "quorate.keys" . | quote }}, optional: true, defaultMode: 0440}
         {{- end }}
         {{- if not .Values.persistence.enabled }}
         - name: data

@@ -1,4 +1,4 @@
-# The defaults of chart 0.1, which `helm upgrade --reuse-values` puts in place of today's.
+# The defaults of chart 0.4.0, which `helm upgrade --reuse-values` puts in place of today's.
 replicas: 3
 image:
   repository: quorate
@@ -10,6 +10,7 @@ settings: {}
 encryption:
   enabled: true
   existingSecret: ""
+  sharedSecret: auto
   clients: {}
 persistence:
   enabled: true
@@ -19,13 +20,16 @@ persistence:
   annotations: {}
 resources:
   requests: {cpu: 100m, memory: 256Mi}
-  limits: {memory: 1Gi}
+  limits: {memory: 2Gi}
+quota: ""
+diagnosticMode: false
 service:
   type: ClusterIP
   annotations: {}
 networkPolicy:
   enabled: true
   clients: []
+  gateway: []
   http:
     - namespaceSelector: {}
 podDisruptionBudget:
@@ -42,15 +46,25 @@ serviceAccount:
   annotations: {}
 jobs:
   serviceAccountName: ""
+  checkMachine: true
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+initContainers: []
+sidecars: []
+commonLabels: {}
 podAnnotations: {}
 podLabels: {}
 terminationGracePeriodSeconds: 30
+updateStrategy: {}
+probes:
+  startup: {}
+  liveness: {}
+  readiness: {}
+securityContext: {}
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -59,6 +73,7 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 monitoring:
+  job: ""
   serviceMonitor:
     enabled: false
     labels: {}
@@ -66,6 +81,7 @@ monitoring:
   prometheusRule:
     enabled: false
     labels: {}
+    disabled: []
   dashboard:
     enabled: false
     labels: {grafana_dashboard: "1"}
@@ -80,7 +96,19 @@ backup:
   enabled: false
   schedule: "0 3 * * *"
   to: ""
-  member: 0
+  deadlineSeconds: 3600
+gateway:
+  enabled: false
+  replicas: 2
+  tlsSecret: ""
+  allowHosts: []
+  allowOrigins: []
+  service:
+    type: ClusterIP
+    annotations: {}
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 512Mi}
 restore:
   from: ""
   gap: 100000000
