@@ -32,7 +32,7 @@ FROM python
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="One member of a replicated key-value store, or of your own state machine" \
       org.opencontainers.image.licenses="Apache-2.0" \
-      org.opencontainers.image.version="0.4.0"
+      org.opencontainers.image.version="0.5.0"
 COPY --from=build /opt/quorate /opt/quorate
 COPY ops/docker/quorate.toml /etc/quorate/quorate.toml
 ENV PATH=/opt/quorate/bin:$PATH \

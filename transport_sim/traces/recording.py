@@ -24,7 +24,7 @@ Line = dict[str, Any]
 TRACE_VERSION = 1
 """Changes when a field is removed or changes its meaning, but not for new events and fields."""
 
-SIMULATOR_VERSION = 4
+SIMULATOR_VERSION = 5
 """Changes with each release in which a seed produces a different run. Traces of 0.1.0 have no such field."""
 
 MARKED_FAULTS = (
