@@ -74,9 +74,9 @@ class Config:
         snapshot_tail_entries: how many entries before the snapshot stay in the log, so that a follower that is slightly
             behind needs no snapshot. They hold at most a quarter of `snapshot_bytes`. Default 1000.
         snapshot_chunk_bytes: maximum bytes of a snapshot in one message. Default 256 KiB.
-        feature_level: the highest feature level that this node supports (contract M10). 1 to `program_level`, the
-            default. While one member has a lower value, the cluster's level does not rise, and all members can roll
-            back to the older release.
+        feature_level: the highest feature level that this node supports (contract M10). By default
+            `program_level`; at least 7, except on boards. While one member has a lower value, the cluster's level does
+            not rise, and all members can roll back to the older release.
         may_lose_acknowledged: 1 if a power failure may lose entries that a member has acknowledged, because they are
             synced at intervals; the member then catches up from the real end of its log. 0, the default, if everything
             is synced before it is acknowledged: a member that loses entries anyway has a faulty disk and must be

@@ -211,10 +211,10 @@ class ChangeRefused(ProposalRefused):
 
 
 class TermNotCommitted(ChangeRefused):
-    """A membership change was refused: the leader has not yet committed an entry in its term (contract M2)."""
+    """A membership change was refused: the leader has yet to commit an entry, or the minimum level (contract M2)."""
 
     def __init__(self, term: int) -> None:
-        super().__init__(f"nothing is committed in term {term} yet; try again in a moment")
+        super().__init__(f"the leader of term {term} is not ready yet; try again in a moment")
 
 
 class ChangeInProgress(ChangeRefused):

@@ -6,6 +6,10 @@ previous level. A leader raises the level once all members that have joined supp
 at once to the level that its bootstrapping members share. The new level takes effect when it is committed, and is never
 lowered: from then on the log may hold entries that older releases do not understand.
 
+Servers serve only from `MIN_LEVEL` on. A log below it is new, or comes from an earlier release. Its leader raises it
+without the members that are absent, and through the log like any other rise: no member knows by itself which of its
+stored entries are committed, so none could convert its own directory.
+
 A node therefore never stores a log at a level that it does not support. It refuses to start if it finds such a level in
 its storage, and if it receives one, it stops before writing any of that data to disk.
 """
@@ -20,9 +24,12 @@ if TYPE_CHECKING:
     from .node import Node
 
 BASE_LEVEL = 1
-"""The level that every release supports, and that is assumed for a member that reports none."""
+"""The level at which every log begins, and that is assumed for a member that reports none."""
 
-FEATURE_LEVEL = 7
+MIN_LEVEL = 7
+"""The lowest level at which servers serve: that of the last release, the only other one that they mix with."""
+
+FEATURE_LEVEL = 8
 """The highest level that this release supports. Raise it with the first change that older releases cannot handle."""
 
 SCHEMA_LEVEL = 6
@@ -49,11 +56,14 @@ class Features:
         level: the level in force, once it is committed and on the local disk; after a restart it starts at the newest
             snapshot's level. The effect of an entry must not depend on this value, because members apply the same entry
             at different times.
+        minimum: the level below which this node serves nothing as leader. Boards support no more than level 5, and
+            serve at any.
         is_held: whether this node keeps the level from rising, because its state machine is not fit for that.
     """
 
     def __init__(self, node: "Node") -> None:
         self._node = node
+        self.minimum = MIN_LEVEL if node.config.feature_level >= MIN_LEVEL else BASE_LEVEL
         self.is_held = False
         self.check(node.configuration)
         self.level = node.log.configurations.at(node.log.appliable_index).feature_level
@@ -85,25 +95,27 @@ class Features:
 class Upgrade:
     """Raises the cluster's feature level once all members that have joined support a higher one; runs on the leader."""
 
-    def __init__(self, leader: "Leader") -> None:
+    def __init__(self, leader: "Leader", now: int) -> None:
         self._leader = leader
+        self._elected_ms = now
 
     def advance(self, now: int) -> None:
-        """Raise the feature level to the highest that those members support.
+        """Raise the feature level to the highest that those members support, and at least to the minimum.
+
+        Silent members get an election timeout to report, so that a new cluster need not begin at the minimum.
 
         Must not be called during a membership change (contract M2).
         """
         leader = self._leader
-        configuration = leader.node.configuration
-        if leader.node.config.feature_level <= configuration.feature_level:
+        node = leader.node
+        configuration = node.configuration
+        if node.features.offered <= configuration.feature_level:
             return
-        level = self.shared_level(now)
+        level = min([self._supported_by(member, now) for member in configuration.members])
+        if level or now - self._elected_ms >= node.config.election_timeout_ms:
+            level = max(level, node.features.minimum)
         if level > configuration.feature_level:
             leader.append(CONFIGURATION, configuration.replaced(feature_level=level).encode(), now)
-
-    def shared_level(self, now: int) -> int:
-        """Return the highest feature level that all members that have joined support, 0 if one's is unknown."""
-        return min([self._supported_by(member, now) for member in self._leader.node.configuration.members])
 
     def waits_for(self, now: int) -> "tuple[str, ...]":
         """Return the members that block an upgrade to the leader's supported level, sorted."""

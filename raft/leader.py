@@ -58,7 +58,7 @@ class Leader(Role):
         self._followers: "tuple[str, ...]" = ()
         self.deadline = now
         self.witness_mode = WitnessMode(self)
-        self.reconfiguration = Reconfiguration(self)
+        self.reconfiguration = Reconfiguration(self, now)
         self.transfers = Transfers(self, now)
         self._read_rounds = ReadRounds(self)
         self.commit_notice = CommitNotice(node)
@@ -100,6 +100,12 @@ class Leader(Role):
     def has_committed(self) -> bool:
         """Whether an entry of this term is committed, so that the leader's commit index covers all earlier terms."""
         return self.node.log.commit_index >= self.first_index
+
+    @property
+    def is_serving(self) -> bool:
+        """Whether this leader has committed an entry of its term, and the feature level that it needs (M10)."""
+        features = self.node.features
+        return self.node.log.commit_index >= self.first_index and features.level >= features.minimum
 
     @property
     def wait(self) -> bool:
@@ -271,7 +277,7 @@ class Leader(Role):
         drift. The leader's own vote is safe: it refuses pre-votes and votes for as long as it is in contact with a
         quorum.
         """
-        if not self.node.config.lease_promise_ms or self.transfers.sent_timeout_now or not self.has_committed:
+        if not self.node.config.lease_promise_ms or self.transfers.sent_timeout_now or not self.is_serving:
             return False
         return now < self._reached(_FAR_MS, {id: self.progress[id].promised_until_ms for id in self._followers})
 

@@ -316,13 +316,13 @@ class Node:
     def ready(self) -> "Ready | None":
         """Drain and return all pending effects, or None if there are none. Call after each batch of input."""
         self._batch_ms = self.now
+        if self.features.level < self.log.configurations.newest.feature_level:
+            self.features.follow_commit()  # first, since reads may be waiting for it
         self.role.replicate(self.now)
         if self.reads.pending:
             self.reads.serve(self.now)
         if not self.identity.cluster:
             self.identity.follow_commit()
-        if self.features.level < self.log.configurations.newest.feature_level:
-            self.features.follow_commit()
         write = self._stage()
         if write is not None:
             self.tracer.write_begun(write)

@@ -338,12 +338,12 @@ class ReadRounds:
         """
         reads = self._leader.node.reads
         waiting = bool(self._requests) or (reads.pending > 0 and reads.are_fresh)
-        return waiting and not self._rounds and self._leader.has_committed
+        return waiting and not self._rounds and self._leader.is_serving
 
     def round_sent(self, number: int) -> None:
         """Assign all waiting reads to the round that was just sent."""
         node = self._leader.node
-        if self._leader.has_committed and (self._requests or node.reads.are_fresh):
+        if self._leader.is_serving and (self._requests or node.reads.are_fresh):
             self._rounds.append(Round(number, node.log.commit_index, node.reads.ask_quorum(), self._requests))
             self._requests = []
 

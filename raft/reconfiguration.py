@@ -63,10 +63,10 @@ class Reconfiguration:
         roll_call: the heartbeat round that the new voters must acknowledge, and the deadline; None at other times.
     """
 
-    def __init__(self, leader: "Leader") -> None:
+    def __init__(self, leader: "Leader", now: int) -> None:
         self._leader = leader
         self.ticket = 0
-        self.upgrade = Upgrade(leader)
+        self.upgrade = Upgrade(leader, now)
         self._target: "Configuration | None" = None  # the final configuration, entered once new voters catch up
         self._catching_up: "list[CatchUp]" = []
         self.roll_call: "tuple[int, int] | None" = None
@@ -85,7 +85,7 @@ class Reconfiguration:
         known = node.log.configurations
         if node.transfer is not None:
             raise TransferInProgress(node.transfer.target)
-        if not leader.has_committed:
+        if not leader.is_serving:  # a change would keep the level from rising
             raise TermNotCommitted(node.term)
         if known.newest.joint or known.newest_index > node.log.commit_index:
             raise ChangeInProgress(known.newest_index)

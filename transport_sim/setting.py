@@ -11,7 +11,7 @@ from dataclasses import replace
 from quorate.actors.storage.policy import ALWAYS, NEVER, SyncPolicy
 from quorate.raft.config import Config
 from quorate.raft.errors import InvalidConfig
-from quorate.raft.features import BASE_LEVEL
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.faults.fault_profile import FaultProfile
@@ -222,11 +222,12 @@ def _draw_feature_levels(rng: RandomSource, ids: Sequence[str], nodes: int, prof
     """Draw the initial feature level of each host, in some of the runs with rolling restarts."""
     if "rolling-restart" not in profile.struck or not (rng.happens(0.2) or "upgrades" in profile.focus):
         return {}
-    oldest = rng.pick((1, 2))
-    members = {id: rng.pick((oldest, oldest, 2, 3)) for id in ids[:nodes]}
+    oldest = rng.pick((1, 1, 2, 3, 4, 5, 6, MIN_LEVEL, MIN_LEVEL, MIN_LEVEL, MIN_LEVEL))
+    newest = min(oldest + 2, MIN_LEVEL - 1) if oldest < MIN_LEVEL else FEATURE_LEVEL  # the two kinds never mix
+    members = {id: rng.between(oldest, newest) for id in ids[:nodes]}
     if "upgrades" in profile.focus:  # one member alone holds the cluster back
-        members = dict.fromkeys(members, oldest + 1) | {rng.pick((ids[0], ids[nodes - 1])): oldest}
-    return members | {id: rng.pick((1, 2, 3)) for id in ids[nodes:]}
+        members = dict.fromkeys(members, min(oldest + 1, newest)) | {rng.pick((ids[0], ids[nodes - 1])): oldest}
+    return members | {id: rng.between(oldest, newest) for id in ids[nodes:]}
 
 
 def set_power_loss(rng: RandomSource, hosts: Sequence[Host], focus: Sequence[str]) -> None:

@@ -32,6 +32,7 @@ from quorate.transport_sim.faults.lease_attack import LeaseAttack
 from quorate.transport_sim.faults.malformed import deliver_malformed
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.faults.pairing import STEADY, Pairing
+from quorate.transport_sim.faults.relaunch import Relaunch
 from quorate.transport_sim.faults.remedy import Remedy
 from quorate.transport_sim.faults.replacement import Replacement
 from quorate.transport_sim.faults.rolling import RollingRestart
@@ -276,7 +277,7 @@ class Simulation:
                 profile.focus,
             )
         self.embedded: EmbeddedMembers | None = None
-        may_embed = not (user_test or setting.boards or is_volatile)
+        may_embed = not (user_test or setting.boards or is_volatile or cluster.programs.are_outdated)
         if user_test.while_leader or (may_embed and root.fork("embedded").happens(EMBEDDED_SHARE)):
             self._embed_members(shared)
         self._lasting = Lasting(cluster, root.fork("lasting"), self._hold, profile.focus)
@@ -292,6 +293,12 @@ class Simulation:
         self.neighbour = None if user_test or is_typed else draw_neighbour(cluster, root, seconds)
         if not user_test and self._kinds == KINDS and self.neighbour is None and root.fork("malformed").happens(0.5):
             cluster.overheard = partial(deliver_malformed, cluster.host, set())
+        self._relaunch: Relaunch | None = None
+        if cluster.programs.are_outdated:
+            self._relaunch = Relaunch(
+                cluster, root.fork("relaunch"), int(seconds * 600_000), lambda: self._pause(self.operator.paused)
+            )
+            self._pause(False)
         cluster.role_changed = self.operator.role_changed
         cluster.storage_failed = self._injector.storage_failed
 
@@ -315,10 +322,7 @@ class Simulation:
         self.embedded = EmbeddedMembers(self.cluster, self.operator, self._replacement, self._acknowledged_commands)
         for job in self._user_test.while_leader:
             LeaderJobs(self.embedded, self.processes, shared).add(job)
-        # A wiped host gets its first release back, and older releases cannot join by themselves.
-        if {"membership", "crash", "bit-rot"} <= set(self._kinds) and not Exemption.OLD_RELEASE.covers(
-            self.cluster.programs.differ
-        ):
+        if {"membership", "crash", "bit-rot"} <= set(self._kinds):
             self._replacement.wipe_regularly(self._injector)
 
     def _header(self, only: Collection[str] | None) -> Line:
@@ -543,9 +547,10 @@ class Simulation:
         return Violation(self.seed, broken.invariant, message, broken.node, broken.place, broken.__cause__)
 
     def _pause(self, paused: bool) -> None:
-        """Pause or resume all proposals and membership changes."""
+        """Pause or resume all proposals and membership changes. This release's clients wait for its members."""
+        is_outdated = self.cluster.programs.are_outdated
         for client in self._writers:
-            client.paused = paused
+            client.paused = paused or (is_outdated and not isinstance(client, HostileClient))
         self.operator.paused = paused
 
     def _fall_silent(self, silent: bool) -> None:
@@ -602,7 +607,7 @@ class Simulation:
         self.operator.stop()
         if self.embedded is not None:
             self.embedded.is_stopped = True
-        sources = self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys
+        sources = self._idle_periods, self.neighbour, self._usurper, self._lasting, self.deploys, self._relaunch
         for source in (*sources, self._backups, *self._upgrades):
             if source is not None:
                 source.stop()

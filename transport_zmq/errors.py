@@ -197,7 +197,7 @@ class NotAdmitted(Unauthorized):
     def token(cls, node: str, key: str) -> NotAdmitted:
         """Return the error for a node that does not accept the client's token."""
         why = "its token was revoked, or comes from a retired secret; get a new one from quorate token create"
-        others = "a port other than the client port rejects it too, and a member older than 0.3 every reader token"
+        others = "a port other than the client port rejects it too"
         return cls(node, key, f"{why} ({others})")
 
     @classmethod

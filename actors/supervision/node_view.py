@@ -12,7 +12,6 @@ from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.bootstrap import Bootstrapper
 from quorate.raft.members.checksum_comparison import ChecksumReport
-from quorate.raft.members.first_level import expects_level
 from quorate.raft.membership import Configuration, Configurations
 from quorate.raft.node import Node
 from quorate.raft.status import Status
@@ -33,7 +32,6 @@ class NodeView:
     _clock: Clock
     _sessions: SessionMachine | None
     _replay: ReplayGuard | None
-    _applied_ms: int
 
     def check_replayed(self) -> None:
         """Update `has_replayed`. Call this after each batch, until it is true."""
@@ -45,7 +43,6 @@ class NodeView:
             index = min(index, self._replay.typed.release.base_index)
         if not index or node.snapshots.restoring is not None:
             return
-        self._applied_ms = self._applied_ms or node.now
         if self._stored is None:  # it may be replacing a lost disk, so it has to catch up with the leader
             is_added = log.configurations.at(index).has(node.id, self.incarnation)
             self.has_replayed = is_added and self.staleness_ms() is not None
@@ -53,11 +50,6 @@ class NodeView:
             # An earlier run applied only stored entries, and those that are committed precede any of a later term.
             # A heartbeat proves nothing here: it may have been sent before that run applied its last entries.
             self.has_replayed = (log.term_at(index) or 0, index) >= self._stored
-
-    @property
-    def awaits_first_level(self) -> bool:
-        """Whether this is the node's first start, in a new cluster that is about to raise its feature level."""
-        return self._stored in (None, (0, 0)) and expects_level(self._node, self._node.now - self._applied_ms)
 
     def status(self) -> Status:
         """Return the node's status, which is never mid-update: no other greenlet runs during a batch."""
@@ -314,7 +306,6 @@ class NodeView:
         self._stored = (log.last_term, log.last_index) if self.configuration.members else None
         self.has_replayed = False
         self.signals = NodeSignals()
-        self._applied_ms = 0  # when this run first applied an entry
 
     def _tick(self) -> None:
         """Make the node run another batch, unless it is down."""

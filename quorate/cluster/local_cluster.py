@@ -37,7 +37,7 @@ from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 
 from .local_links import LocalLinks
-from .local_nodes import MAX_NODES, LocalNodes
+from .local_nodes import MAX_NODES, LocalNodes, check_config
 
 # In-process messages arrive within microseconds, so short timeouts are enough to detect a dead leader.
 LOCAL_CONFIG = Config(election_timeout_ms=300, heartbeat_interval_ms=50)
@@ -129,8 +129,8 @@ class LocalCluster(KeyValueCalls):
             raise InvalidConfig("witnesses", witnesses, f"an integer from 0 to {nodes // 2}, half of the nodes")
         if seed is not None and type(seed) is not int:
             raise InvalidConfig("seed", seed, "an integer or None")
-        if config is not None and not isinstance(config, Config):
-            raise InvalidConfig("config", config, "a Config or None")
+        if config is not None:
+            check_config(config)
         if limits is not None and not isinstance(limits, SessionLimits):
             raise InvalidConfig("limits", limits, "a SessionLimits or None")
         if watch is not None and not callable(watch):

@@ -26,6 +26,7 @@ from quorate.actors.supervision.supervisor import MemberStatus, Request, Supervi
 from quorate.raft.config import Config
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.events.observer import DEBUG, ESSENTIAL
+from quorate.raft.features import MIN_LEVEL
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
@@ -179,11 +180,10 @@ class LocalNodes:
         """Override the cluster's settings for a stopped node.
 
         Raises:
-            InvalidConfig: `config` is not a `Config`.
+            InvalidConfig: `config` is not a `Config` for servers.
             AlreadyRunning: the node is running.
         """
-        if not isinstance(config, Config):
-            raise InvalidConfig("config", config, "a Config or None")
+        check_config(config)
         if self._nodes[id].supervisor.running:
             raise AlreadyRunning(id)
         self._nodes[id].config = config
@@ -341,3 +341,11 @@ class Watcher:
             self._metrics.observe(event)
         if self._watch is not None:
             self._watch(event)
+
+
+def check_config(config: object) -> None:
+    """Raise `InvalidConfig` unless this is a `Config` that a server can run with."""
+    if not isinstance(config, Config):
+        raise InvalidConfig("config", config, "a Config or None")
+    if config.feature_level < MIN_LEVEL:
+        raise InvalidConfig("feature_level", config.feature_level, f"at least {MIN_LEVEL}")

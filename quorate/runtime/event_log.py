@@ -26,7 +26,7 @@ from quorate.raft.events.observer import (
     SpaceChanged,
     StorageFault,
 )
-from quorate.raft.features import BASE_LEVEL
+from quorate.raft.features import BASE_LEVEL, MIN_LEVEL
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Message
 
@@ -63,7 +63,8 @@ class EventLog:
         self._spelled = spelled
         self._directory = directory
         self._problem = problem
-        self._missed_levels: dict[str, int] = {}  # the feature level that was in force before each late member joined
+        self._level = MIN_LEVEL
+        self._missed_levels: dict[str, int] = {}  # the feature level that came into force without each member
         self._stuck: set[str] = set()  # the followers that this leader has warned of
         self._members = ""  # the membership, as last logged
         self._logged_campaign_events: set[object] = set()  # campaign events logged since the last known leader
@@ -102,8 +103,10 @@ class EventLog:
             case RoleChanged():
                 self._stuck.clear()
             case ConfigurationChanged(configuration=known):
+                is_forced = self._level < MIN_LEVEL == known.feature_level  # see `raft.features.Upgrade`
+                self._level = known.feature_level
                 for id in known.members:
-                    if not known.has_joined(id) and self._missed_levels.get(id) != known.feature_level:
+                    if (is_forced or not known.has_joined(id)) and self._missed_levels.get(id) != known.feature_level:
                         self._missed_levels[id] = known.feature_level
                         if id in self._stuck:
                             self.observe(FollowerHealth(event.node, id, True))
@@ -141,7 +144,7 @@ class EventLog:
         return None
 
     def _release_advice(self, member: str) -> str:
-        """Return the advice to upgrade a member, if the feature level rose before it joined; otherwise "".
+        """Return the advice to upgrade a member, if the feature level rose without it; otherwise "".
 
         With an older release, the member may be unable to read the leader's messages, so it cannot log this itself.
         """

@@ -17,24 +17,19 @@ from quorate.actors.supervision.signals import NodeSignals
 from quorate.client.connections.node import About, Argument, NodeConnection, Reply
 from quorate.client.links import ANSWER_S
 from quorate.raft.errors import OutcomeUnknown
-from quorate.raft.machines.session_commands import CLOSING_LEVEL
+from quorate.raft.features import MIN_LEVEL
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.server.client_port import ClientPort
 from quorate.transport_zmq.sockets.address import Address, is_board
 from quorate.transport_zmq.sockets.client_listener import FULL, SENT
 from quorate.transport_zmq.sockets.network import Network
-from quorate.transport_zmq.wire.calls import CALLS, NUMBERED_LEVEL, RESULTS, Part
+from quorate.transport_zmq.wire.calls import CALLS, RESULTS, Part
 from quorate.transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
 from quorate.transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
 from .ports import Peers
-
-TOO_OLD = (
-    "it has not confirmed that it accepts calls from other members; if it runs Quorate 0.1, upgrade it, "
-    "or transfer the leadership to a newer member"
-)
 
 
 class MemberNode(Protocol):
@@ -50,9 +45,6 @@ class MemberNode(Protocol):
 
     @property
     def leader(self) -> str | None: ...
-
-    @property
-    def feature_level(self) -> int: ...
 
     @property
     def is_removed(self) -> bool: ...
@@ -249,8 +241,7 @@ class Forwarding(MemberConnections):
 
     def _answer(self, member: str, stream: int, _: object, frame: bytes) -> str:
         self._answers += 1
-        number = self._answers if self._node.feature_level >= NUMBERED_LEVEL else 0
-        was_sent = self.transport.send_call(RESULTS, member, stream, self._node.commit_index, frame, number)
+        was_sent = self.transport.send_call(RESULTS, member, stream, self._node.commit_index, frame, self._answers)
         if not was_sent:
             return FULL  # the port retries for a while, within its limits for clients that do not read
         self._node.announce_commit()  # the caller waits until it has applied its commands
@@ -272,8 +263,8 @@ class MemberConnection(NodeConnection):
         self._route = 0
         self._parts = bytearray()
         self._parts_of = (0, 0, 0)  # the number, the size and the commit index of their frame
-        # Members share their limits, and all that accept calls know `LEAVE` and `CONTEXT`, so they need no hello.
-        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, CLOSING_LEVEL, traces=True)
+        # Members share their limits, so they need no hello.
+        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, MIN_LEVEL, traces=True)
 
     @property
     def problem(self) -> str | None:
@@ -290,7 +281,7 @@ class MemberConnection(NodeConnection):
         if route:
             self.about = self._assumed
         else:
-            self._problem = TOO_OLD if self._carrier.connected else "no connection"
+            self._problem = "it has not answered yet" if self._carrier.connected else "no connection"
 
     def greet(self, *, is_routine: bool = False) -> None:
         """Do nothing: the peer transport monitors the connection."""

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from quorate.actors.lists import ALL, parts
 from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
 from quorate.raft.errors import PortableError
-from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.members.releases import MAX_LABEL_BYTES
 from quorate.raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH, MAX_MEMBERS
 from quorate.transport_zmq.errors import InvalidAddress
@@ -473,10 +473,10 @@ OPTIONS = (
     ),
     Option(
         "feature-level",
-        integer(BASE_LEVEL, FEATURE_LEVEL),
+        integer(MIN_LEVEL, FEATURE_LEVEL),
         str(FEATURE_LEVEL),
         "LEVEL",
-        "Highest feature level that the cluster may reach. A lower one lets you downgrade to an older version.",
+        "Highest feature level that the cluster may reach. A lower one lets you downgrade to the last version.",
     ),
     Option(
         "lease-promise-ms",

@@ -10,11 +10,12 @@ from typing import Any
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
+from quorate.raft.features import MIN_LEVEL
 from quorate.raft.machines.kv import KeyValue
 from quorate.system import files
 from quorate.transport_zmq.sockets.network import Network
 
-from .advice import REMOVED, on_refusal
+from .advice import LEVEL_TOO_LOW, REMOVED, on_refusal
 from .member_addresses import MemberAddresses
 from .membership.joining import Joining
 from .options import AUTO
@@ -84,11 +85,13 @@ class State:
         if status.leader is None:
             missing = self._settings.spelled(self._addresses.missing())
             return f"no leader is known: {missing}" if missing else "no leader is known"
+        if status.configuration.feature_level < MIN_LEVEL:
+            return self._actor.replay_refusal or LEVEL_TOO_LOW.format(status.configuration.feature_level)
         if not self._actor.has_state:
             return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()
         is_stale = staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms
-        if is_stale or not self._actor.has_replayed or self._actor.awaits_first_level:
+        if is_stale or not self._actor.has_replayed or status.feature_level < MIN_LEVEL:
             return self._actor.replay_refusal or f"it has not caught up with {status.leader}"
         return self._actor.why_machine_not_ready()
 

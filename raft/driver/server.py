@@ -2,10 +2,8 @@
 
 from ..changes import REMOVED
 from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers
-from ..features import BASE_LEVEL
 from ..machines.session_commands import COMPARE, WHOLE_STATE_KINDS
 from ..members.checksum_comparison import ChecksumComparison
-from ..members.first_level import holds_commands
 from ..members.leader_loss import FastFailover
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
@@ -34,8 +32,8 @@ MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; th
 class SharingActor(RaftActor):
     """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any.
 
-    It holds proposals until a new cluster has its feature level (see `members/first_level.py`), and serves nothing but
-    backups and removals while its cluster yields (contract M19).
+    It holds proposals until the log has the minimum feature level (see `features.py`), and serves nothing but backups
+    and removals while its cluster yields (contract M19).
     """
 
     __slots__ = ("_backlog", "shared")  # see `TypedActor`
@@ -47,7 +45,7 @@ class SharingActor(RaftActor):
         self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
         self._reads.add_backup = self.shared.add_backup
         self._lock = lock
-        self._held: "list[Propose | ProposeAll]" = []  # for a first feature level, a switch of code or a slow start
+        self._held: "list[Propose | ProposeAll]" = []  # for the minimum level, a switch of code or a slow start
 
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
         if self._proposals_term != self.node.term and not (self._held or self._must_hold(now)):
@@ -88,7 +86,8 @@ class SharingActor(RaftActor):
             start = stop
 
     def _must_hold(self, now: int) -> bool:
-        return self.node.configuration.feature_level == BASE_LEVEL and holds_commands(self.node, now)
+        node = self.node
+        return node.configuration.feature_level < node.features.minimum and node.leading is not None
 
     def _release(self, now: int) -> None:
         held, self._held = self._held, []

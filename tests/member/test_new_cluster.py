@@ -34,10 +34,7 @@ def peers():
 
 
 @pytest.mark.contract("T2")
-def test_call_from_before_the_first_election_fails_alone(tmp_path, monkeypatch):
-    monkeypatch.setattr(
-        "quorate.raft.members.first_level.MAX_WAIT", 10_000
-    )  # a stall must not end the wait for the level
+def test_call_from_before_the_first_election_fails_alone(tmp_path):
     n1, n2, _ = create(tmp_path, 3, Tally)
 
     with n1, n2:

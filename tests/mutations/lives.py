@@ -19,7 +19,12 @@ LIVES = (
         "pass",
     ),
     in_package(
-        "quorate/runtime", "ready before the first level", "state", " or self._actor.awaits_first_level", "", _SCRIPTED
+        "quorate/runtime",
+        "ready before the first level",
+        "state",
+        "from quorate.raft.features import MIN_LEVEL",
+        "MIN_LEVEL = 1",
+        _SCRIPTED,
     ),
     _bug("a deliberate removal is undone", "joining", "return not self._was_member or", "return True or"),
     _bug("a joiner votes beside an absent voter", "joining", "elif not self._is_replacing_itself and", "elif 0 and"),

@@ -62,7 +62,8 @@ MEMBERS_AND_READS = (
         (
             (
                 "raft/reconfiguration.py",
-                "        if not leader.has_committed:\n            raise TermNotCommitted(node.term)\n",
+                "        if not leader.is_serving:  # a change would keep the level from rising\n"
+                "            raise TermNotCommitted(node.term)\n",
                 "",
             ),
             (

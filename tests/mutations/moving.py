@@ -92,7 +92,7 @@ MOVING = (
     ),
     Mutation(
         "a connection counts as a proof",
-        (("transport_zmq/peers/peer.py", "if at in self.proofs or not self.answers_probes)", "if True)"),),
+        (("transport_zmq/peers/peer.py", "if at in self.proofs)", "if self._used[at].channel.connected)"),),
         _ROUTES,
     ),
     Mutation(

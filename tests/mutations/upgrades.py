@@ -8,8 +8,8 @@ UPGRADES = (
     in_core(
         "feature level raised before every member has reported",
         "features",
-        "for member in self._leader.node.configuration.members])",
-        "for member in self._leader.node.configuration.members[:-1] or (self._leader.node.id,)])",
+        "for member in configuration.members])",
+        "for member in configuration.members[:-1] or (node.id,)])",
     ),
     in_core(
         "feature level waits for a member that has never joined",
@@ -17,6 +17,24 @@ UPGRADES = (
         "        return member in self.incarnations or not self.is_bootstrapped\n",
         "        return True\n",
         "tests/transport_sim/test_scenarios_first_level.py",
+    ),
+    in_core(
+        "old directories wait for an absent member",
+        "features",
+        "            level = max(level, node.features.minimum)\n",
+        "            pass\n",
+    ),
+    in_core(
+        "commands logged below the minimum level",
+        "driver/server",
+        "node.configuration.feature_level < node.features.minimum and node.leading is not None",
+        "False",
+    ),
+    in_core(
+        "reads served below the minimum level",
+        "leader",
+        " and features.level >= features.minimum",
+        "",
     ),
     in_core(
         "feature level in force before it is committed",

@@ -175,7 +175,7 @@ def test_rejection_names_the_condition_to_wait_for():
             member.change(Change("c", REMOVED))
         assert refusal.value.index in (0, index)
         assert "another membership change" in str(refusal.value)
-    with pytest.raises(TermNotCommitted, match="nothing is committed in term 2 yet"):
+    with pytest.raises(TermNotCommitted, match="the leader of term 2 is not ready yet"):
         unsettled_leader().change(Change("c", REMOVED))
 
 

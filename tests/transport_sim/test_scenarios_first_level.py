@@ -1,12 +1,11 @@
-"""A new cluster starts at the feature level that its bootstrapping members share, and waits for no other member."""
+"""The first level of a new cluster, and of directories that an earlier release wrote: never below the minimum."""
 
 import pytest
 
-from quorate.raft.errors import NotLeader
-from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.errors import NotLeader, TermNotCommitted
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.kv_quota import DEFAULT_BYTES
-from quorate.raft.members.first_level import MAX_WAIT
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import HeartbeatEcho
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -127,17 +126,53 @@ def test_waiting_command_is_refused_when_the_leader_steps_down():
         cluster.expect_error(cluster.propose(), NotLeader)
 
 
-@pytest.mark.parametrize(("programs", "timeouts"), [(None, MAX_WAIT + 1), ({"n1": 5, "n2": 5, "n3": 1}, 1)])
-def test_commands_run_at_the_base_level_if_a_member_that_joined_is_silent_or_old(programs, timeouts):
-    with Scenario(3, programs=programs) as cluster:
-        if programs is None:
-            cluster.crash("n3")  # after its first messages
+def test_commands_run_at_the_minimum_level_if_a_member_that_joined_is_silent():
+    with Scenario(3) as cluster:
+        cluster.crash("n3")  # after its first messages
         cluster.run_until(cluster.leader)
 
         request = cluster.propose()
 
-        cluster.run_until(lambda: request.succeeded, timeouts * cluster.election_timeout_ms)
-        assert levels_of_commands(cluster, cluster.leader()) == [BASE_LEVEL]
+        cluster.run_until(lambda: request.succeeded, 2 * cluster.election_timeout_ms)
+        assert levels_of_commands(cluster, cluster.leader()) == [MIN_LEVEL]
+        cluster.restart("n3")
+        cluster.run_until(lambda: levels(cluster, *THREE) == [FEATURE_LEVEL] * 3)
+
+
+@pytest.mark.parametrize("level", range(BASE_LEVEL, MIN_LEVEL))
+def test_old_directories_with_different_tails_open_without_the_late_member(level):
+    with Scenario(3, programs=dict.fromkeys(THREE, level)) as cluster:
+        cluster.elect("n1")
+        cluster.run_until(lambda: levels(cluster, *THREE) == [level] * 3)
+        cluster.isolate("n1")
+        cluster.propose(at="n1")  # never committed
+        cluster.run_until(lambda: cluster.leader() in ("n2", "n3"))
+        cluster.elect("n2", without=["n1"])
+        cluster.expect_success(cluster.propose(at="n2"))
+        cluster.crash(*THREE)
+        cluster.heal()
+
+        cluster.upgrade("n1", "n3", level=FEATURE_LEVEL)
+        cluster.run_until(cluster.leader)
+        request = cluster.propose()
+        cluster.run_until(lambda: request.succeeded, 2 * cluster.election_timeout_ms)
+        cluster.run_until(lambda: levels(cluster, "n1", "n3") == [MIN_LEVEL] * 2)
+        cluster.upgrade("n2", level=FEATURE_LEVEL)
+
+        cluster.run_until(lambda: levels(cluster, *THREE) == [FEATURE_LEVEL] * 3)
+        assert [levels_of_commands(cluster, id) for id in THREE] == [[level, MIN_LEVEL]] * 3
+
+
+def test_reads_and_changes_wait_for_the_minimum_level():
+    with Scenario(3) as cluster:
+        cluster.crash("n3")  # after its first messages
+        cluster.run_until(lambda: cluster.leader() and cluster.node(cluster.leader()).leading.has_committed)
+        leader = cluster.leader()
+
+        cluster.expect_error(cluster.remove("n3"), TermNotCommitted)
+        cluster.expect_success(cluster.read(at=leader))
+
+        assert levels(cluster, leader) == [MIN_LEVEL]
 
 
 def test_checker_detects_a_leader_that_ignores_a_member_that_has_joined(monkeypatch):

@@ -43,16 +43,9 @@ def final_quotas(cluster):
     return {store(cluster, id).quota_bytes for id in THREE}
 
 
-@pytest.mark.parametrize(
-    ("snapshots", "restarts", "quota"),
-    [
-        (False, False, DEFAULT_BYTES),
-        (False, True, DEFAULT_BYTES),
-        (True, False, DEFAULT_BYTES),
-        (True, True, None),  # a known limit (ADR 0019): snapshots below level 5 do not record that the cluster is new
-    ],
-)
-def test_setup_with_a_member_that_starts_late(snapshots, restarts, quota):
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("snapshots", [False, True])
+def test_setup_with_a_member_that_starts_late(snapshots, restarts):
     with new_cluster(snapshot_entries=10 if snapshots else 10_000, snapshot_tail_entries=0) as cluster:
         cluster.crash("n3")
         leader = cluster.elect()
@@ -63,7 +56,7 @@ def test_setup_with_a_member_that_starts_late(snapshots, restarts, quota):
 
         cluster.restart(*(THREE if restarts else ["n3"]))
 
-        assert final_quotas(cluster) == {quota}
+        assert final_quotas(cluster) == {DEFAULT_BYTES}
         for id in THREE:
             assert_every_write_was_counted(cluster, id)
 
@@ -91,9 +84,8 @@ def test_upgraded_store_gets_no_quota(snapshots):
     with new_cluster(programs=dict.fromkeys(THREE, OLD), **settings) as cluster:
         cluster.elect()
         write(cluster, 30)
-        for id in THREE:
-            cluster.upgrade(id, level=NEW)
-            cluster.elect(id)
+        cluster.crash(*THREE)
+        cluster.upgrade(*THREE, level=NEW)
 
         assert final_quotas(cluster) == {None}
         assert {store(cluster, id).revision for id in THREE} == {2}  # the old writes were not counted

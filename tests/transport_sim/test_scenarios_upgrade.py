@@ -120,8 +120,8 @@ def test_adding_a_member_fails_without_a_level_report():
 @pytest.mark.long
 @pytest.mark.recorded_seed
 def test_random_runs_upgrade_their_members():
-    """Of the runs with different programs some raise the level more than once, and some meet a program too old."""
-    levels = {f"level {level}" for level in (1, 2, 3, LATEST)}
+    """Some runs reach each level, some meet a program too old, and some open old directories whose tails differ."""
+    levels = {f"level {level}" for level in range(1, LATEST + 1)}
 
     def events_of(seed):
         run = Simulation(seed, 5, seconds=5)
@@ -133,7 +133,9 @@ def test_random_runs_upgrade_their_members():
         assert reached <= levels
         return reached | {kind for kind, count in faults.items() if count}
 
-    reach_all({*levels, "old-program"}, events_of, range(400), record="every upgrade")
+    reach_all(
+        {*levels, "old-program", "differing-tails", "late-directory"}, events_of, range(400), record="every upgrade"
+    )
 
 
 @pytest.mark.long
@@ -184,7 +186,7 @@ def test_sole_voter_may_remove_a_member_and_raise_the_level_in_one_step(monkeypa
         step_ended(rules)
 
     monkeypatch.setattr(LeaderRules, "step_ended", watched)
-    with Scenario(2, programs={"n1": LATEST, "n2": 1}) as cluster:
+    with Scenario(2, programs={"n1": LATEST, "n2": LATEST - 1}) as cluster:
         cluster.elect("n1")
         cluster.expect_success(cluster.demote("n2"))
         cluster.run(cluster.election_timeout_ms)

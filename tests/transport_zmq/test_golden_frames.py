@@ -11,7 +11,7 @@ from quorate.raft.messages import MESSAGES
 from quorate.transport_zmq.wire.codec import KINDS, MessageUnpacker
 from quorate.transport_zmq.wire.frame import split
 from quorate.transport_zmq.wire.limits import Limits
-from quorate.transport_zmq.wire.versions import SENT_FROM
+from quorate.transport_zmq.wire.versions import readable
 from tests.golden.wire import samples
 from tests.golden.wire.write import FOLDER, SAMPLES, file_of, golden_frame, messages_of
 
@@ -23,7 +23,7 @@ def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():
 
     assert {kind.__name__ for kind in KINDS.values()} == classes
     assert {type(message).__name__ for message in samples.MESSAGES} == classes
-    for version in SENT_FROM:
+    for version in readable():
         files = {file.stem for file in (FOLDER / f"v{version}").iterdir()}
         assert files == {type(message).__name__ for message in messages_of(version)}
 

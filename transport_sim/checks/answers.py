@@ -13,6 +13,8 @@ from quorate.raft.entries import OVERHEAD_BYTES
 from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
 
+from .levels import awaits_level
+
 PROMISES = {
     requests.Propose: "C2",
     requests.ProposeAll: "C2",
@@ -129,7 +131,7 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
         case errors.TransferRefused() | errors.TransferFailed():
             holds = request in (None, error.target) and (timeouts >= 1 or "in time" not in str(error))
         case errors.TermNotCommitted():
-            holds = log.term_at(log.commit_index) != node.term
+            holds = log.term_at(log.commit_index) != node.term or awaits_level(node)
         case errors.ChangeInProgress() if error.index:
             holds = error.index == log.configurations.newest_index and (members.joint or error.index > log.commit_index)
         case errors.SilentVoters():

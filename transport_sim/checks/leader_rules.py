@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from quorate.raft import messages as wire
 from quorate.raft.entries import COMMAND
+from quorate.raft.features import MIN_LEVEL
 from quorate.raft.leader import Leader
 from quorate.raft.membership import Configuration
 
+from .levels import awaits_level
 from .peers import Peer, Unanswered
 from .quorums import FOREVER, is_quorum, reached, voter_sets_of
 from .step import Step
@@ -25,7 +27,7 @@ class LeaderRules:
         self._first_index = step.log_end[1] + 1
         self._rounds_ms = [node.now] * (leader.round + 1)  # when each round began
         self._checked_round = 0
-        self._has_had_commit = False  # of this term, by the end of the last batch
+        self._was_serving = False  # of this term, by the end of the last batch
         self._pause_ms = 0  # as last announced
         self._sent_timeout_now = False
         self._back_off = (node.back_off.due_ms, node.back_off.due_ms - node.now)  # its end and its length
@@ -129,7 +131,7 @@ class LeaderRules:
             self._check_commit()
         if node.configuration is not self._configuration:
             level = node.configuration.feature_level
-            is_known = level <= self._configuration.feature_level
+            is_known = level <= self._configuration.feature_level or level == MIN_LEVEL <= self._config.feature_level
             bound = self._configuration.incarnations  # empty before bootstrap; later, the members that have joined
             # A sole voter may commit a removal and then raise the level, all in one step.
             raised = next(each for each in log.configurations.since(step.log_end[1]) if each.feature_level == level)
@@ -169,6 +171,10 @@ class LeaderRules:
             is_known = (node.reads.current_ms or 0) >= self.heard_ms
             self._require(is_known or not is_recent, "L5", "forgets when a quorum last responded")
 
+    @property
+    def _may_serve(self) -> bool:
+        return self._node.log.commit_index >= self._first_index and not awaits_level(self._node)
+
     def _check_commit(self) -> None:
         log = self._node.log
         index, held = log.commit_index, self._reached("match_index", log.durable_index)
@@ -184,10 +190,10 @@ class LeaderRules:
         interval_ms = self._pause_ms or config.heartbeat_interval_ms
         is_on_time = leader.deadline is not None and now <= leader.deadline <= self._rounds_ms[-1] + interval_ms
         self._require(is_on_time, "E5", "does not send a round of heartbeats every {} ms", interval_ms)
-        if self._readers and leader.round > self._since_round and self._has_had_commit:
+        if self._readers and leader.round > self._since_round and self._was_serving:
             is_asking = self._reached("round", leader.round) < leader.round
             self._require(is_asking, "L1", "neither answers a follower's read nor asks a quorum")
-        self._has_had_commit = self._node.log.commit_index >= self._first_index
+        self._was_serving = self._may_serve
         is_new_round, self._checked_round = leader.round > self._checked_round, leader.round
         if not is_new_round and not self._configuration.outgoing:
             return  # once a round is enough, except in a joint configuration, which is brief
@@ -198,8 +204,8 @@ class LeaderRules:
         self._require(is_heard, "E5", "still leads {} ms after the last round that a quorum answered", now - heard_ms)
         has_committed = self._node.log.commit_index >= self._first_index
         self._require(leader.has_committed == has_committed, "L1", "misjudges whether its term has committed an entry")
-        if not (has_committed and config.lease_promise_ms):
-            self._require(not leader.lease_holds(now), "L2", "has a lease without promises, or before its first commit")
+        if not (self._may_serve and config.lease_promise_ms):
+            self._require(not leader.lease_holds(now), "L2", "has a lease without promises, or before it serves")
         elif not (self._sent_timeout_now or leader.lease_holds(now)):
             # `contacts.py` checks that a lease is not too long. No allowance for drift makes it this short.
             round = self._reached("round", leader.round)
@@ -244,6 +250,7 @@ class LeaderRules:
         elif type(message) is wire.ReadReply:
             self._readers.discard(receiver)
             self._require(message.index >= self._first_index, "L1", "confirms a read before its term's first commit")
+            self._require(self._may_serve, "M10", "confirms a read below the minimum feature level")
         elif type(message) is wire.SnapshotChunk and receiver not in self._configuration.witnesses and peer is not None:
             self._require(len(message.data) <= self._config.snapshot_chunk_bytes, "N2", "sends too large a chunk")
         elif type(message) is wire.TimeoutNow:

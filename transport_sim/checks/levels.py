@@ -4,13 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorate.raft.entries import CONFIGURATION
-from quorate.raft.features import BASE_LEVEL
+from quorate.raft.driver.actor import RaftActor
+from quorate.raft.entries import COMMAND, CONFIGURATION
+from quorate.raft.features import BASE_LEVEL, MIN_LEVEL
+from quorate.raft.machines.session_commands import OPEN, REGISTER, SESSION, STORE_SESSION
 from quorate.raft.membership import Configuration
 from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership
+
+_OF_CLIENTS = {bytes([kind]) for kind in (REGISTER, OPEN, SESSION, STORE_SESSION)}  # no leader writes these by itself
+
+
+def awaits_level(node: Node) -> bool:
+    """Whether a node of this release has yet to see the minimum feature level in force."""
+    return node.features.level < MIN_LEVEL <= node.config.feature_level
 
 
 class Levels:
@@ -51,6 +60,8 @@ class Levels:
         if seen is None or seen[2] is not newest:
             self._check_raise(host)
         self._seen[host.id] = (node, in_force, newest)
+        if node.leading is not None and awaits_level(node):
+            self._check_held(host)
 
     def stopped(self, host: Host, level: int) -> None:
         """Check that a node that stopped because of an unsupported feature level has stored no data of that level."""
@@ -85,6 +96,17 @@ class Levels:
             self._highest = level
             self._committed.append(level)
 
+    def _check_held(self, host: Host) -> None:
+        """Check that a server of this release has logged no client's command below the minimum level."""
+        log = host.node.log
+        assert host.actor is not None and host.node.leading is not None
+        if type(host.actor.behaviour) is RaftActor:
+            return  # as on a board
+        for index in range(max(host.node.leading.first_index, log.base_index + 1), log.last_index + 1):
+            entry, level = log.entry(index), log.configurations.at(index).feature_level
+            if entry.kind == COMMAND and entry.data[:1] in _OF_CLIENTS and level < MIN_LEVEL:
+                raise InvariantError("M10", f"{host.id} logs a client's command at feature level {level}")
+
     def _check_raise(self, host: Host) -> None:
         """Check that a leader raises the level only if all members support it, except those with an unbound disk."""
         node = host.node
@@ -95,6 +117,8 @@ class Levels:
         for other in self._hosts:
             if other.id not in newest.members or newest.incarnations.get(other.id) != other.disk.incarnation:
                 continue
+            if newest.feature_level == MIN_LEVEL and other.actor is None:
+                continue  # it comes back with a release that supports this level, or not at all
             if not other.starts or other.node.config.feature_level < newest.feature_level:
                 raise InvariantError(
                     "M10",

@@ -1,6 +1,7 @@
 """Releases with different feature levels, installed per host and upgraded one by one (contract M10).
 
-Each new release also has a newer version of the state machine (contract M15).
+Each new release also has a newer version of the state machine (contract M15). A node that supports less than
+`MIN_LEVEL` stands in for a board, or for a release before 0.4.0, whose directories must still open.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from collections.abc import Mapping
 
 from quorate.raft.config import Config
 from quorate.raft.errors import ProgramTooOld
-from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL
+from quorate.raft.features import BASE_LEVEL, FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.log import Log
 from quorate.raft.membership import Configuration
 from quorate.raft.node import Node
@@ -50,6 +51,11 @@ class InstalledReleases:
         self._last_machine = machines
         self._machines: dict[str, int] = {}
 
+    @property
+    def are_outdated(self) -> bool:
+        """Whether a host has a release below `MIN_LEVEL`."""
+        return min(self._levels.values(), default=LATEST) < MIN_LEVEL
+
     def config(self, id: str) -> Config:
         return self._configs[self._levels[id]] if self.differ else self._config
 
@@ -84,11 +90,19 @@ class InstalledReleases:
         )
 
     def upgrade(self, id: str, level: int | None = None) -> None:
-        """Install the next release on a host, or the first one that supports `level`."""
+        """Install the first release that supports `level` on a host, or else the next one that mixes with its own."""
         if level in (None, LATEST):
             self.upgrade_machine(id, self._last_machine if level == LATEST else self.machine(id) + 1)
         if self.differ:
-            self._levels[id] = min(self._levels[id] + 1, LATEST) if level is None else max(level, self._levels[id])
+            own = self._levels[id]
+            following = min(own + 1, MIN_LEVEL - 1 if own < MIN_LEVEL else LATEST)
+            self._levels[id] = following if level is None else max(level, own)
+
+    def replace_all(self, levels: Mapping[str, int]) -> None:
+        """Install these releases, which the hosts also get back when they are replaced."""
+        self._first = dict(levels)
+        for id, level in levels.items():
+            self.upgrade(id, level)
 
     def upgrade_machine(self, id: str, version: int) -> None:
         """Install a release with this version of the state machine."""

@@ -42,8 +42,7 @@ class Peer:
 
     Attributes:
         links: the `Link` to each of the peer's addresses.
-        answers_probes: whether the peer's release answers probes; known once the peer has sent a probe itself.
-        accepts_calls: whether the peer has sent or answered a probe since the last connect, which 0.1 never does.
+        accepts_calls: whether the peer has sent or answered a probe since the last connect, and so can respond.
     """
 
     def __init__(
@@ -56,7 +55,6 @@ class Peer:
     ) -> None:
         self.name = name
         self.links: dict[str, Link] = {}
-        self.answers_probes = False
         self.accepts_calls = False
         self._on_connected = on_connected
         self._network = network
@@ -78,9 +76,8 @@ class Peer:
 
     @property
     def reached(self) -> str:
-        """The address that answered a probe, or the connected address if the peer predates probes; else empty."""
-        connected = (at for at, link in self._used.items() if link.channel.connected)
-        return next((at for at in connected if at in self.proofs or not self.answers_probes), "")
+        """The connected address that answered a probe; empty if there is none."""
+        return next((at for at in self._used if at in self.proofs), "")
 
     @property
     def call_link(self) -> Link | None:
@@ -101,8 +98,6 @@ class Peer:
     def set_addresses(self, addresses: list[str], hints: list[str] | None = None) -> None:
         """Set the peer's addresses: frames go to all `addresses`, and links stay open to all `hints`, a superset."""
         hints = addresses if hints is None else hints
-        if hints[:1] != self._hints[:1]:
-            self.answers_probes = False  # the peer may have restarted with an older release
         for text in self.links.keys() - hints:
             link = self.links.pop(text)
             link.channel.close()

@@ -390,7 +390,7 @@ class PeerTransport:
             else:
                 peer.set_addresses(book.hints(name))  # a board's link authenticates each datagram and its source
         if book.has_moved and book.own:
-            self._namesake(self.member, book.own).answers_probes = True
+            self._namesake(self.member, book.own)
 
     def _on_connected(self, peer: Peer) -> None:
         self._tracers.discard(peer.name)  # the peer may have restarted with another release
@@ -455,7 +455,7 @@ class PeerTransport:
         elif isinstance(peer, Peer) and probe.incarnation == probes.LEADERLESS:
             self._on_exit(peer)
         elif isinstance(peer, Peer) and incarnation:
-            peer.answers_probes = peer.accepts_calls = True
+            peer.accepts_calls = True
             self._relink()
             header = Header(probes.ANSWER, cluster, incarnation, self.member, probe.sender, self.book.own)
             peer.greet(probes.answer(header, probe, self.book.proven()))

@@ -783,7 +783,7 @@ class ClientPort:
         actor = self._actor
         leader = None if actor is None or self._draining else actor.leader
         if leader is not None and self.relay() is not None:
-            leader = self._member  # clients of all releases take this to mean: send your writes here
+            leader = self._member  # clients take this to mean: send your writes here
         limits = (None if actor is None else actor.session_limits) or self._session_limits
         about = greeting(self._member, leader, self._machine, limits, self._limits.frame_bytes)
         if actor is not None:

@@ -14,7 +14,6 @@ from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE, ChangeMembe
 from quorate.raft.errors import InvalidChange, ProposalRefused, RaftError, ReadFailed
 from quorate.raft.machines import kv_quota, result_codec, revocations
 from quorate.raft.machines.session_commands import (
-    CLOSING_LEVEL,
     FIRST_CHOSEN,
     HEADER_BYTES,
     QUOTA,
@@ -61,9 +60,6 @@ CONSISTENCIES = {READ: LINEARIZABLE, READ_LEASE: LEASE, READ_STALE: STALE}
 
 _QUERY_KINDS = (*CONSISTENCIES, WATCH, HELLO)  # the requests that a member may send to any other
 
-BOARD_LEVEL = 3
-"""The lowest feature level at which boards can be added; older releases cannot reach them."""
-
 UNCHECKED_BYTES = 4096
 """A command up to this size is harmless to decode, so only larger ones are checked before they enter the log."""
 
@@ -87,7 +83,7 @@ def message_of(
 ) -> Any:
     """Return the `raft.driver.actor` message for a request.
 
-    A client that opens a session gets an unguessable id, if the active feature level allows it. `budget` limits
+    A client that opens a session gets an unguessable id. `budget` limits
     decoding across all requests in a frame.
 
     Raises:
@@ -102,7 +98,7 @@ def message_of(
             raise ProposalRefused("only members may propose this internal state machine command")
         if len(argument) > UNCHECKED_BYTES and argument[:1] not in STORE_KINDS:
             node.check_command(argument[1 if argument[:1] == _PLAIN else HEADER_BYTES :])
-        if argument == _REGISTER and node.feature_level >= CLOSING_LEVEL:
+        if argument == _REGISTER:
             argument = open_as(FIRST_CHOSEN + randbelow(FIRST_CHOSEN))
         return Propose(argument, reply)
     if kind == TRANSFER:
@@ -192,16 +188,10 @@ def _check_board(change: Change, node: NodeActor) -> None:
     """Refuse to add or move a board that could not work in this cluster.
 
     Raises:
-        InvalidChange: a member on an older release could become leader, or the board would need the state machine.
+        InvalidChange: the board would need the state machine.
     """
     if change.address is None or not is_board(change.address):
         return
-    if node.feature_level < BOARD_LEVEL:
-        raise InvalidChange(
-            change.member,
-            f"it is a board, which older releases cannot reach, and the feature level is {node.feature_level}; run the "
-            f"new release on all members, and wait for level {BOARD_LEVEL}",
-        )
     if not change.witness and change.member not in node.configuration.witnesses:
         raise InvalidChange(
             change.member, "it is a board, which lacks the state machine of this cluster; add it as a witness"

@@ -1,8 +1,7 @@
 """Frames that carry the client protocol between members, so that a member needs no client port to reach the leader.
 
 A `CALLS` frame wraps a frame of requests, and a `RESULTS` frame wraps a frame of answers; `client_codec` defines both.
-They may be lost. They go only to peers that take part in address probes, which 0.1 does not, so they need no feature
-level. The body is big-endian:
+They may be lost. The body is big-endian:
 
     stream        8 bytes   chosen at random by the caller, so that a restarted member ignores answers to its past self
     commit index  8 bytes   of the answering member, which covers every command that it has answered; 0 in `CALLS`
@@ -10,25 +9,23 @@ level. The body is big-endian:
     total         4 bytes   the size of the wrapped frame
     part
 
-From feature level 6 on, an answer that needs several frames travels as `NUMBERED_RESULTS`, whose body begins with the
-answer's number (8 bytes). So the parts of two answers are never joined, whichever frames are lost.
+An answer that needs several frames travels as `NUMBERED_RESULTS`, whose body begins with the answer's number (8 bytes).
+So the parts of two answers are never joined, whichever frames are lost.
 """
 
 from __future__ import annotations
 
 import struct
-from binascii import crc32
-from itertools import pairwise
 from typing import NamedTuple
 
 from quorate.transport_zmq.refusal import MALFORMED, TOO_LARGE, TRUNCATED, Refusal
 
 from .frame import Header
+from .versions import FIRST_SENT
 
 CALLS = 6  # frame kinds; `probes` uses 5
 RESULTS = 7
 NUMBERED_RESULTS = 8
-NUMBERED_LEVEL = 6
 MAX_TOTAL_BYTES = 64 * 1024 * 1024  # the largest answer that a client accepts
 
 _HEAD = struct.Struct(">QQII")
@@ -49,18 +46,15 @@ class Part(NamedTuple):
 def frames_of(
     header: Header, stream: int, commit_index: int, wrapped: bytes, part_bytes: int, number: int = 0
 ) -> list[bytes]:
-    """Return the frames that carry a frame of the client protocol, in order. `number` is 0 below `NUMBERED_LEVEL`.
-
-    Parts without a number do not say which frame they belong to. So the cuts depend on the content, within the space
-    that the last part leaves: after a loss, the end of another frame of the same size then has the wrong offset.
-    """
-    head, total = header.encode(), len(wrapped)
-    if number and total > part_bytes:
-        head = header._replace(kind=NUMBERED_RESULTS).encode() + number.to_bytes(_NUMBER_BYTES)
-    shift = crc32(wrapped) % (-total % part_bytes + 1) if total > part_bytes else 0
+    """Return the frames that carry a frame of the client protocol, in order."""
+    total = len(wrapped)
+    if total > part_bytes:
+        head = header._replace(kind=NUMBERED_RESULTS).encode(FIRST_SENT) + number.to_bytes(_NUMBER_BYTES)
+    else:
+        head = header.encode(FIRST_SENT)
     return [
-        b"".join((head, _HEAD.pack(stream, commit_index, offset, total), wrapped[offset:end]))
-        for offset, end in pairwise((0, *range(part_bytes - shift, total, part_bytes), total))
+        b"".join((head, _HEAD.pack(stream, commit_index, offset, total), wrapped[offset : offset + part_bytes]))
+        for offset in range(0, total, part_bytes)
     ]
 
 

@@ -24,7 +24,7 @@ from typing import NamedTuple
 from quorate.raft.membership import MAX_ADDRESS_LENGTH, MAX_ID_LENGTH
 from quorate.transport_zmq.refusal import CLUSTER, FRAME_KIND, NOT_OURS, RECEIVER, TRUNCATED, VERSION, Refusal
 
-from .versions import CLIENT_ADDRESSES, OLDEST, SENT_FROM
+from .versions import CLIENT_ADDRESSES, OLDEST, readable
 
 MAGIC = b"QUOR"
 PEER = 1  # the kind of frame that carries Raft messages
@@ -104,8 +104,8 @@ def split(frame: bytes) -> tuple[Header, memoryview]:
 def _header(head: bytes) -> Header:
     """Decode a frame header; cached, because consecutive frames repeat the same header."""
     _, version, kind, cluster, incarnation, *lengths = _HEAD.unpack_from(head)
-    if version not in SENT_FROM:
-        raise Refusal(VERSION, f"{version}; this release reads versions up to {max(SENT_FROM)}")
+    if version not in readable():
+        raise Refusal(VERSION, f"{version}; this release reads versions up to {readable()[-1]}")
     longest_places = MAX_ADDRESS_LENGTH if version < CLIENT_ADDRESSES else MAX_ADDRESSES_LENGTH
     end = HEAD_BYTES
     texts = []

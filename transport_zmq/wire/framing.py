@@ -7,7 +7,7 @@ from quorate.raft.messages import Message
 from .codec import MessagePacker
 from .frame import PEER, Header
 from .rows import END, FULL_BYTES, FULL_ITEMS
-from .versions import OLDEST
+from .versions import FIRST_SENT
 
 KEPT_HEADERS = 256
 
@@ -29,7 +29,7 @@ class Framer:
         self._address = address
         self._packer = MessagePacker()
         self._headers: dict[tuple[str, int, int], bytes] = {}
-        self.version = OLDEST
+        self.version = FIRST_SENT
 
     def set_version(self, version: int) -> None:
         """Build frames of this wire version from now on."""

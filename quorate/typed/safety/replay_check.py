@@ -206,9 +206,8 @@ class ReplayCheck(MachineWrapper):
         """Log and return why the class's schema does not fit into an entry, or return ""."""
         config = self._node.config
         size = len(set_schema(self.typed.schema.adoption([]))) + 8  # its generation may take up to 8 more bytes
-        if config.feature_level >= RELEASE_LEVEL:
-            size = max(size, len(self.typed.switch_command("")) + 2 + MAX_LABEL_BYTES)
-        if size <= config.max_entry_bytes or config.feature_level < SCHEMA_LEVEL:
+        size = max(size, len(self.typed.switch_command("")) + 2 + MAX_LABEL_BYTES)
+        if size <= config.max_entry_bytes:
             return ""
         problem = (
             f"the schema of {self.typed.name} needs {size:,} bytes, but max_entry_bytes is "

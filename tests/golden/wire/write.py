@@ -11,7 +11,7 @@ from pathlib import Path
 from quorate.transport_zmq.wire.codec import MessagePacker
 from quorate.transport_zmq.wire.frame import PEER, Header
 from quorate.transport_zmq.wire.rows import END
-from quorate.transport_zmq.wire.versions import SENT_FROM
+from quorate.transport_zmq.wire.versions import readable
 from tests.golden.wire.samples import CLUSTER, INCARNATION, MESSAGES, NEW_IN
 
 FOLDER = Path(__file__).resolve().parent
@@ -28,7 +28,7 @@ def messages_of(version):
     return [message for message in MESSAGES if type(message) not in later]
 
 
-SAMPLES = [(version, message) for version in SENT_FROM for message in messages_of(version)]
+SAMPLES = [(version, message) for version in readable() for message in messages_of(version)]
 
 
 def file_of(kind, version):
