@@ -64,6 +64,10 @@ PATHS = {
     "client/test_client_processes.py": LONG,
     "transport_zmq/test_processes.py": LONG,
     "client/test_watch_processes.py": LONG,
+    # Simulations that are too slow for `make test`.
+    "deploys": LONG,
+    "lives": LONG,
+    "transport_sim/traces/test_replaying.py": LONG,
     # Processes, sockets, boards, docs and packaging.
     "cluster/test_examples.py": SYSTEM,
     "cluster/test_gevent_settings.py": SYSTEM,

@@ -23,14 +23,12 @@ def test_first_cases():
     assert seen_in(SEEDS[:4], Deploys)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("nodes", [2, 5])
 def test_other_numbers_of_members(nodes):
     for seed in range(6):
         ServiceRun(seed, nodes, seconds=0.5, workloads=[Deploys]).run().check()
 
 
-@pytest.mark.long
 @pytest.mark.recorded_seed
 def test_cases_hold_and_reach_every_kind_of_deploy():
     ways = [*product(("clean", "killed", "power loss"), ("1 together", "3 together", "rolling"))]
@@ -64,7 +62,6 @@ BUGS = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
 def test_planted_bug_is_caught(bug):

@@ -82,7 +82,6 @@ def expect_total(bank, total):
     bank.service.expect("T5", lambda: {each.machine.inner.total for each in hosts} - {total}, 60)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("source", "total"),
     [(HARMLESS["refactoring"], 20), (DOUBLED, 30), (HARMLESS["record field"], 20), (BANK + MIGRATE, 820)],

@@ -35,7 +35,6 @@ def test_first_case():
     assert seen_in([0], Releases)["switches"]
 
 
-@pytest.mark.long
 def test_more_cases():
     assert seen_in(range(1, 12), Releases)["switches"]
 
@@ -85,7 +84,6 @@ BUGS = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
 def test_planted_bug_is_caught(bug):

@@ -13,7 +13,6 @@ def test_life(seed):
     seen_in([seed], Lives)
 
 
-@pytest.mark.long
 @pytest.mark.recorded_seed
 @pytest.mark.contract("M18", "M19", "M20")
 def test_lives_reach_every_kind_of_event():

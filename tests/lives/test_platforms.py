@@ -22,7 +22,6 @@ def test_life(seed):
     assert seen_in([seed], Replicas, Calls)["acknowledged writes"]
 
 
-@pytest.mark.long
 @pytest.mark.recorded_seed
 def test_lives_reach_every_kind_of_event():
     wanted = {
@@ -50,7 +49,6 @@ BUGS = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
 def test_lives_find_planted_bug(bug):

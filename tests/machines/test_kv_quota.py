@@ -124,6 +124,7 @@ def test_lease_of_a_ttl_must_fit_into_the_quota():
 
 
 @pytest.mark.parametrize("write", [kv_commands.put, put_with_ttl], ids=["keys", "keys with a TTL"])
+@pytest.mark.long
 def test_used_bytes_track_real_memory(write, monkeypatch):
     monkeypatch.setattr(kv_history, "MAX_CHANGES", 2)  # the history has a fixed limit, and is not counted
     monkeypatch.setattr(kv_history, "_LEFT_CHANGES", 1)

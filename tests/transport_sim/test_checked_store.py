@@ -15,6 +15,7 @@ from tests.support.seeds import first_run
 
 @pytest.mark.parametrize("small_share", [0.0, 1.0], ids=["shipped limits", "small limits"])
 @pytest.mark.contract("C6", "C7")
+@pytest.mark.long
 def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_share, monkeypatch):
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
     monkeypatch.setattr(store, "HOSTILE_SHARE", 1.0)

@@ -81,6 +81,7 @@ def test_only_allowed_decisions_take_effect():
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.long
 def test_decision_keys_are_unique_within_a_run(seed, whole_run):
     simulation, _, _ = whole_run(seed)
     assert len(simulation.decisions) > 50

@@ -14,6 +14,7 @@ def run(program):
     return simulation.run()
 
 
+@pytest.mark.long
 def test_calls_and_watches_run_in_virtual_time():
     seen = []
 

@@ -54,6 +54,7 @@ def test_store_workload_passes_its_checks_beside_a_typed_machine(seed):
 
 
 @pytest.mark.contract("C12")
+@pytest.mark.long
 def test_store_workload_reaches_locks_and_snapshots():
     """Runs seeds until they have covered enough; the planted bugs of the side store must fail before that."""
     acquired = installs = 0

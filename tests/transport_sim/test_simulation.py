@@ -18,6 +18,7 @@ def test_any_number_of_nodes_works(nodes):
 
 @pytest.mark.parametrize("climate", CLIMATES)
 @pytest.mark.parametrize("seed", range(2))
+@pytest.mark.long
 def test_no_violation_under_any_fault_profile(climate, seed):
     assert Simulation(seed, seconds=5, climate=climate).run().violation is None
 
@@ -32,6 +33,7 @@ def test_drawn_and_explicit_fault_profiles_give_the_same_run():
 
 
 @pytest.mark.parametrize("seed", range(5))
+@pytest.mark.long
 def test_calm_profile_injects_no_disruptive_faults(seed):
     faults = Simulation(seed, seconds=5, climate="calm").run().faults
     assert not set(faults) & {*STRUCK, "worst-moment", "bit-rot", "torn-write", "usurper", "restart"}

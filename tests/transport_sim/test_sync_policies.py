@@ -487,6 +487,7 @@ def test_interval_sync_bounds_data_loss_on_the_real_storage():
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
+@pytest.mark.long
 def test_interval_is_drawn_for_either_storage_and_shown_in_the_replay_command(storage):
     for seed in itertools.count():
         simulation = Simulation(seed, nodes=3, seconds=1)

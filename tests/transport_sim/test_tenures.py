@@ -102,6 +102,7 @@ def test_failed_transfer_ends_the_tenure_and_another_follows():
 
 @pytest.mark.contract("H6", "H7", "H8")
 @pytest.mark.parametrize("seed", range(15))
+@pytest.mark.long
 def test_tenures_hold_under_random_faults(seed):
     simulation = Simulation(seed, (3, 5, 1, 3, 2)[seed % 5], seconds=6)
     simulation.cluster.tenures.has_jobs = True

@@ -68,6 +68,7 @@ def found(machine, clients=(trade, trade), seeds=range(40), **settings):
     )
 
 
+@pytest.mark.long
 def test_correct_machine_passes():
     acknowledged = snapshots = 0
     for simulation in simulations(Account, invariant=never_negative, at_end=never_negative):
