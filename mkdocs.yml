@@ -10,7 +10,6 @@ extra_css: [style.css]
 exclude_docs: /site/
 not_in_nav: |
   /adr/0*.md
-  /embedded.md
   /overview.md
 
 validation:
