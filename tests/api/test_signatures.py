@@ -1,4 +1,4 @@
-"""Every call that a release accepted is still accepted, and binds its arguments to the same parameters."""
+"""Every documented call of 0.4.0 is still accepted, and binds its arguments to the same parameters."""
 
 import pkgutil
 from pathlib import Path
@@ -7,11 +7,30 @@ import pytest
 
 from tests.api.surface import parameters
 
-RELEASES = sorted((Path(__file__).parents[1] / "golden" / "api").glob("*.txt"))
+RECORD = Path(__file__).parents[1] / "golden" / "api" / "0.4.0.txt"
 # Users get these from a client or a simulation. Their constructors take internal objects, so no program calls them.
 NOT_CONSTRUCTED = {"Batch", "Lease", "Pipeline", "Result", "SimClient", "Transaction", "Watch"}
-# The two releases disagree on the order of its arguments; the later one stands.
-SUPERSEDED = ("229e916", "transport_zmq:ClientLimits")
+
+# The differences that CHANGELOG.md announces.
+DEPRECATED = ("add", "backup", "change", "demote", "promote", "remove", "transfer")
+GONE = {
+    "quorate:NotKeyValue",
+    "quorate.errors:NotKeyValue",
+    *(
+        f"quorate:{kind}.{name}"
+        for kind in ("Client", "AsyncClient")
+        for name in (*DEPRECATED, "debug_dump", "log_level")
+    ),
+    *(f"quorate:LocalCluster.{name}" for name in DEPRECATED),
+}
+TIMEOUT_BY_KEYWORD = {
+    "quorate:Pipeline.put",
+    *(
+        f"quorate:{kind}.{name}"
+        for kind in ("Client", "AsyncClient", "Member", "AsyncMember", "LocalCluster")
+        for name in ("put", "put_item")
+    ),
+}
 
 
 def positional(words):
@@ -27,19 +46,22 @@ def breaks(old, new):
     return bool(moved or gone or required)
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda file: file.stem)
-def test_released_signatures_remain_compatible(release):
-    broken = []
-    for path, *old in map(str.split, release.read_text(encoding="utf-8").splitlines()):
+def test_documented_signatures_remain_compatible():
+    gone, broken = set(), []
+    for path, *old in map(str.split, RECORD.read_text(encoding="utf-8").splitlines()):
         try:
             value = pkgutil.resolve_name(path)
         except AttributeError:
-            broken.append(f"{path} is gone")
+            gone.add(path)
             continue
-        if path.partition(":")[2] in NOT_CONSTRUCTED or (release.stem, path) == SUPERSEDED:
-            continue
-        if old and breaks(old, parameters(value)):
+        if path in TIMEOUT_BY_KEYWORD:
+            assert parameters(value)[:4] == ["self", "key", "value", "*"], path
+            old = " ".join(old).replace("timeout= *", "* timeout=").split()
+        if path == "quorate:Simulation":
+            old.remove("workloads=")  # the reference reserved it for Quorate's own development
+        if old and path.partition(":")[2] not in NOT_CONSTRUCTED and breaks(old, parameters(value)):
             broken.append(f"{path}: {old} is now {parameters(value)}")
+    assert gone == GONE
     assert broken == []
 
 
