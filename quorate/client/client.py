@@ -48,7 +48,7 @@ class Client(KeyValueCalls):
             unset) and, unless you pass a token or keys, by `QUORATE_CLIENT_KEY_FILE` and `QUORATE_SERVER_KEY`, or else
             by `QUORATE_TOKEN`, or else by the members' own `QUORATE_SECRET` or `QUORATE_SECRET_FILE`.
         machine: the cluster's state machine class, whose `decode_result` decodes results. None accepts any machine
-            whose results `raft.machines.result_codec` can encode.
+            whose results `quorate.raft.machines.result_codec` can encode.
         token: the output of `quorate token create`, or the `pathlib.Path` of a file that holds it, for a cluster with a
             shared secret. A pickled client contains its token.
         keys: the client's key pair or the path of its key file, for a cluster with an allow-list.

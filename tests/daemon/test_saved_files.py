@@ -8,7 +8,9 @@ from click.testing import CliRunner
 from quorate.cli.commands.config import command as config
 from quorate.cli.commands.keys import command as keys
 from quorate.client.client import Client
+from quorate.raft.machines.kv import KeyValue
 from quorate.runtime.errors import SettingsError, SettingsFileError
+from quorate.runtime.machines import MachineFactory
 from quorate.runtime.settings import gather, settle
 from quorate.transport_zmq.errors import InvalidAddress, InvalidAllowList, KeyFileError
 from quorate.transport_zmq.security import allow_list_file
@@ -235,3 +237,13 @@ def test_config_show_prints_absolute_paths(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     shown = CliRunner().invoke(config, ["show", "--name", "n1", "--data-dir", "here/../data", "--json"])
     assert f'"{tmp_path}/here/../data"' in shown.stdout
+
+
+def test_machine_that_does_not_exist_is_reported_with_its_file(tmp_path):
+    def machine(name):
+        found = settle(gather({"config": str(write(tmp_path, f'machine = "{name}"\n{SETTINGS}'))}, {}))
+        return MachineFactory(found.machine, found.machine_source).make()
+
+    with pytest.raises(SettingsError, match=r"machine is 'actors:KeyValue' \(file .*\); it must be .*, but actors"):
+        machine("actors:KeyValue")
+    assert type(machine("quorate:KeyValue")) is KeyValue
