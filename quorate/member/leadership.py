@@ -192,10 +192,6 @@ class Runner(Protocol):
     watch: TenureWatch
     is_stopping: bool
 
-    @property
-    def needs_tenure(self) -> bool: ...
-    @property
-    def uses_tenure(self) -> bool: ...
     def wake(self) -> None: ...
     def begin_stop(self) -> None: ...
     def prepare_wait(self) -> float: ...
@@ -234,13 +230,12 @@ class BaseJobs:
     @property
     def is_willing(self) -> bool:
         """Whether this process has jobs, and would run them."""
-        has_ticks = self._runner is not None and self._runner.needs_tenure
-        return (bool(self._jobs) or has_ticks) and not self._watch.is_closed
+        return bool(self._jobs) and not self._watch.is_closed
 
     @property
     def is_busy(self) -> bool:
         """Whether a job is running, even if its tenure has ended."""
-        return bool(self._running) or (self._runner is not None and self._runner.uses_tenure)
+        return bool(self._running)
 
     @property
     def is_closed(self) -> bool:
@@ -290,10 +285,6 @@ class BaseJobs:
         if self._runner is not None:
             self._runner.wake()
         self._ensure_runner()
-
-    def current_lead(self) -> AnyLead | None:
-        tenure = self._watch.granted()
-        return None if tenure is None else self._lead(self._watch, tenure)
 
     @property
     def can_start_tasks(self) -> bool:

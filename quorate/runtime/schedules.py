@@ -30,7 +30,7 @@ class Progress(NamedTuple):
         has_begun: whether that tick has begun, so that it must run again unless it finishes or is given up.
         is_running: whether its function may still be running.
         last_ms, has_failed: the last tick that has finished, or 0, and whether it raised or was given up.
-        succeeded_ms: when a tick last returned without an error, or 0. Release 0.3 drops this field and the next ones.
+        succeeded_ms: when a tick last returned without an error, or 0. Values of 0.3 lack this field and the next.
         holder: identifies the latest claim of the tick that has begun.
         attempts, cut_offs: how many of its claims count against it, and how many were given back.
     """

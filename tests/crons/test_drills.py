@@ -7,12 +7,11 @@ from unittest.mock import patch
 
 import pytest
 
-from quorate.member.sharing import owner
 from quorate.member.ticks import runner
 from quorate.member.ticks.board import CLAIMS, TOKEN, SharedToken
 from quorate.queues import hooks
 from quorate.raft.errors import InvalidConfig
-from quorate.runtime.schedules import PREFIX, Progress
+from quorate.runtime.schedules import PREFIX
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.crons.crons import GRACE_S, INTERVAL_S, KEY, PROMPT_S, require, scheduling
 from tests.crons.ports import delayed, overflowing, refused, unanswered
@@ -362,7 +361,7 @@ def test_ticks_continue_with_the_last_token_if_no_leader_confirms_one(seed):
 
 
 def test_attempts_of_other_processes_count(seed):
-    """The last attempt has ended in another process, or may still run there, or in release 0.3."""
+    """The last attempt has ended in another process, or may still run there. Release 0.3 stored no holder."""
     with scheduling(seed) as (crons, program):
         crons.finish_tick(crons.begin_tick(program))
         for is_running in (False, True):
@@ -375,37 +374,7 @@ def test_attempts_of_other_processes_count(seed):
                 (crons.shared.token > token) == is_running, "the token must grow exactly when a function may still run"
             )
         crons.write(KEY, crons.progress._replace(has_begun=True, is_running=True))
-        crons.finish_tick(crons.expect_call(program, 5, 0.2))
-
-
-def test_ticks_need_the_tenure_beside_an_old_release(seed):
-    """Ticks need the tenure, which moves on only once they are over."""
-    with scheduling(seed) as (crons, first):
-        second = crons.launch("job")
-        with patch.object(owner, "TICK_LEASE_LEVEL", 1000), crons.sending(token=0):
-            crons.run(3)
-            crons.write(PREFIX + b"old", Progress("every 5 s", 0, is_running=True))
-            crons.write(PREFIX + b"orphan", Progress("every 5 s", 0, is_running=True, holder="gone"))
-            with crons.sending(progress=1, offer=0):
-                call = crons.begin_tick(first)
-                crons.run(10)
-            crons.expect_lines("'orphan' was due")
-            crons.write(PREFIX + b"old", None)
-            crons.write(TOKEN, SharedToken(2**52))
-            first.jobs.begin_stop()
-            crons.run(2)
-            require(not call.tick.lost, "a stop takes the tenure from a tick")
-            require(call.tick.token == first.jobs.current_lead().token, "a tick lacks the token of its tenure")
-            crons.write(TOKEN, None)
-            successor = crons.expect_call(second, 2, 2.5)
-            crons.owner.process.owner.tenure.end()
-            crons.expect("the loss of a tick with its tenure", successor.tick.lost.is_set, slack_s=1)
-            successor.end()
-            crons.finish_tick(crons.expect_call(second, slack_s=2.5))
-            crons.expect_lines("has been cut off 2 times")
-            require(not crons.shared.token, "a token is stored below feature level 7")
-            call.end()
-        crons.run(3)
+        crons.finish_tick(crons.expect_call(program, slack_s=0.2))
 
 
 # Stops

@@ -1,12 +1,13 @@
 """The store and its recipes beside an embedded member's state machine."""
 
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate import KeyValue, Lock, Member
+from quorate import KeyValue, Lock, Member, Queue, Unavailable
 from quorate.recipes import wait_queue
-from tests.member.members import QUICK, Flags, T, create, running
+from tests.member.members import QUICK, Flags, T, create, running, runtime_of
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
@@ -42,7 +43,7 @@ def test_unrelated_machine_that_is_called_key_value_never_gets_the_commands_of_t
     assert (member.get("a", T), commands) == (b"1", [b"own"])
 
 
-def test_wrapped_store_has_local_reads(start):
+def test_wrapped_store_has_local_reads_and_ticks(start):
     class Wrapper:
         def __init__(self):
             self._store = KeyValue()
@@ -55,8 +56,42 @@ def test_wrapped_store_has_local_reads(start):
 
     assert member.local_store.get("a") == b"1"
 
+    tokens = []
+    member.while_leader(lambda lead: tokens.append(lead.token))
+    member.every(0.1, name="job")(lambda tick: member.put("token", str(tick.token), timeout=T))
+    until(lambda: tokens and member.get("token", T) == b"%d" % tokens[-1], "a tick has the token of the leader's jobs")
 
-def test_lock_without_a_timeout_warns_once_while_the_store_is_not_enabled(tmp_path, logged, monkeypatch):
+
+@pytest.mark.contract("M10")
+def test_member_that_restarts_at_level_1_makes_calls_jobs_and_ticks_wait(tmp_path):
+    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3), 1)}
+    with running(create(tmp_path, 3, Flags, peers=peers)) as members:
+        members[0].put("n", "1", timeout=T)
+        until(lambda: runtime_of(members[0]).actor.feature_level >= 7)
+        # A close would take a snapshot.
+        shutil.copytree(tmp_path / "n1", tmp_path / "killed", ignore=shutil.ignore_patterns("socket"))
+    shutil.rmtree(tmp_path / "n1")
+    (tmp_path / "killed").rename(tmp_path / "n1")
+    alone = Member(Flags, name="n1", data_dir=tmp_path / "n1", peers=peers, wait_ready=False, **QUICK)
+    ticks = []
+    alone.every(0.1, name="job")(ticks.append)
+
+    with ThreadPoolExecutor(2) as pool, alone:
+        assert runtime_of(alone).actor.feature_level == 1
+        total = pool.submit(alone.incr, "n", timeout=T)
+        job = pool.submit(Queue(alone, "q", int).put, 1, key="k", timeout=T)
+        with pytest.raises(Unavailable):
+            alone.get_stale("n", 0.5)
+        assert not (total.done() or job.done() or ticks)
+
+        with running(create(tmp_path, 3, Flags, peers=peers)[1:]):
+            assert total.result(T) == 2
+            with Queue(alone, "q", int).take(T) as taken:
+                assert taken.id == job.result(T)
+            until(lambda: ticks)
+
+
+def test_lock_without_a_timeout_warns_once_while_there_is_no_leader(tmp_path, logged, monkeypatch):
     attempts = []
 
     def seconds_of(deadline):
@@ -69,14 +104,12 @@ def test_lock_without_a_timeout_warns_once_while_the_store_is_not_enabled(tmp_pa
     monkeypatch.setattr(wait_queue, "seconds_of", seconds_of)
     peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3), 1)}
     members = create(tmp_path, 3, Flags, peers=peers)
-    pinned = Member(Flags, name="n2", data_dir=tmp_path / "n2", peers=peers, wait_ready=False, feature_level=4, **QUICK)
-    with ThreadPoolExecutor(1) as pool, pinned, running(members[:1]):
-        acquired = pool.submit(Lock(members[0], "report", ttl=T).acquire)
+    first = Member(Flags, name="n1", data_dir=tmp_path / "n1", peers=peers, wait_ready=False, **QUICK)
+    with ThreadPoolExecutor(1) as pool, first:
+        acquired = pool.submit(Lock(first, "report", ttl=T).acquire)
         until(lambda: len(attempts) > 3, "has the lock retried")
-        pinned.close()
 
         with running(members[1:2]):
             assert acquired.result(T)
 
-    (warning,) = warnings()
-    assert "start every member" in warning
+    assert len(warnings()) == 1

@@ -65,8 +65,6 @@ class Flow:
         if kind == "view":
             if "hello" not in self.last:
                 return "before the other's hello"
-            if last is None and message[1]["edition"][0] <= self.last["hello"][1][0]:
-                return "with an edition from which release 0.3 would claim the member"
             if any(name in view and view[name] == value for name, value in message[1].items()):
                 return "with a field that has not changed"
         elif kind == "applied" and last is not None and message[1] <= last[1]:

@@ -10,7 +10,6 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from quorate.member.schedule import POLICIES, Schedule
-from quorate.member.sharing import owner
 from quorate.member.ticks import claim, scheduler
 from quorate.member.ticks.board import TOKEN
 from quorate.member.ticks.runner import Ticks
@@ -19,7 +18,6 @@ from quorate.raft.machines import kv_commands, kv_ranges
 from quorate.runtime.schedules import PREFIX, Progress
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.exemptions import Exemption
 from tests.service.workload import Step, Workload
 from tests.workers.workers import Workers
 
@@ -74,10 +72,7 @@ class Schedules(Workload):
         self._stored_token = None
         self._leads = {}
         self._special = None  # what a step has the ticks of "common" do instead
-        begins_below_level = rng.happens(0.3)
-        self._is_fenced = rng.happens(0.5) and not Exemption.OLD_RELEASE.covers(begins_below_level)
-        self._level = owner.TICK_LEASE_LEVEL
-        service.enter_context(patch.object(owner, "TICK_LEASE_LEVEL", 1000 if begins_below_level else self._level))
+        self._is_fenced = rng.happens(0.5)
         service.enter_context(patch.object(claim, "TTL_S", TTL_S))
         log = SimpleNamespace(error=self._note_giving_up, warning=lambda *_: None)
         service.enter_context(patch.object(scheduler, "logger", log))
@@ -107,8 +102,6 @@ class Schedules(Workload):
         if "clock-jump" in self.service.plan.kinds and rng.strikes("clock-jump", 0.15):
             self._offsets_ms[site] += jump_ms
             self._jumped_s = self.service.now_s()
-        if rng.happens(0.2):
-            owner.TICK_LEASE_LEVEL = self._level
         if rng.happens(0.5):  # so that the fault strikes around a claim or a record
             runs = self._runs["common"]
             site = runs[-1].worker.site if runs else site
@@ -168,17 +161,6 @@ class Schedules(Workload):
         self._special = kill
         service.expect("H13", why_not_over, 60)
 
-    def finish(self):
-        if self._is_below_level:
-            runs = self._runs["common"]
-            before = len(runs)
-            self.service.expect("H13", lambda: len(runs) == before and "no tick begins below feature level 7")
-        owner.TICK_LEASE_LEVEL = self._level
-
-    @property
-    def _is_below_level(self):
-        return self._level < owner.TICK_LEASE_LEVEL
-
     # Programs
 
     def _wall_ms(self, site):
@@ -207,9 +189,6 @@ class Schedules(Workload):
             run.token = tick.token
         service.log(f"{worker} runs {name} {run.at_ms - START_MS}: attempt {tick.attempt}, token {run.token}")
         self._check_start(run)
-        lead = worker.jobs.current_lead() if self._is_below_level else None
-        if self._is_below_level and (lead is None):
-            raise InvariantError("H13", f"below feature level 7, {run} begins without its tenure")
         self._runs[name].append(run)
         seconds = 0 if service.is_ending else rng.pick((0, 0, 0.05, 0.05, 0.3, 1.1, 2))
         is_complete = True
@@ -220,8 +199,6 @@ class Schedules(Workload):
             is_complete = not await tick.lost.wait(seconds)
         else:
             await worker.loop.sleep(seconds)
-        if lead is not None and lead.lost and not run.is_lost:
-            raise InvariantError("H13", f"below feature level 7, {run} outlasts its tenure")
         if run.token is not None and not self._write(run.token):
             service.seen["ticks that are fenced off"] += 1
             is_complete = False

@@ -227,7 +227,7 @@ class Attachment(MemberConnections, Receiver):
         outcome.answer(failure, None)
 
     async def scrape(self, timeout_s: float) -> str | None:
-        """Return the owner's `metrics`, or None if it does not answer, as an earlier release never does."""
+        """Return the owner's `metrics`, or None if it does not answer in time."""
         outcome = self._loop.future()
         self._scrapes.append(outcome)
         self.tell("scrape")

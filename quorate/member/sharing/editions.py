@@ -34,7 +34,6 @@ class Editions:
         self._now_s = now_s
         self._current: Edition | None = None  # that of the last owner that it has seen, or of its successor
         self._is_handed_over = False  # whether that is a successor's
-        self._has_roster = True  # whether that owner's release enters its processes in the roster
         self._another_worked_last = False
         self._free_since_s = math.inf
 
@@ -48,12 +47,11 @@ class Editions:
         last = self._roster.last_owner()
         return last is None or self.own.since_ms >= last.edition.since_ms
 
-    def note_owner(self, running: Edition, successor: Edition | None = None, *, has_roster: bool = True) -> None:
+    def note_owner(self, running: Edition, successor: Edition | None = None) -> None:
         """Record the edition of an owner, and that of the process to which it is handing over, if any."""
         was_current = self._current is not None and self._current.matches(self.own)
         self._current = successor or running
         self._is_handed_over = successor is not None
-        self._has_roster = has_roster
         if self._current.matches(self.own):
             self.holders = []
         elif was_current:
@@ -70,12 +68,12 @@ class Editions:
     def may_lock(self) -> bool:
         """Whether to compete for a member that may have no owner."""
         last = self._roster.last_owner()
-        gives_way = not self._has_roster  # the other processes of that release may remain
+        gives_way = False
         self.holders = []
         if last is not None and not last.edition.matches(self.own):
             present = self._roster.present()
             self.holders = self._holders_of(last.edition, present)
-            gives_way = gives_way or self.was_replaced or self._has_rival(last.edition, present)
+            gives_way = self.was_replaced or self._has_rival(last.edition, present)
         if self._current is not None and self._is_handed_over:
             gives_way = not self._current.matches(self.own)
         return self._has_turn(gives_way=gives_way)
@@ -84,12 +82,10 @@ class Editions:
         """Whether a guest in dev mode is alone. If it has had an owner, that one may only be restarting."""
         return not self._roster.present() and self._has_turn(gives_way=self._current is not None)
 
-    def may_claim(self, running: Edition, owner_pid: int, role: Role) -> bool:
+    def may_claim(self, running: Edition, role: Role) -> bool:
         """Whether to ask an owner with another edition for the member."""
         present = self._roster.present()
         self.holders = self._holders_of(running, present)
-        if not self._has_roster and owner_pid != self._roster.reloader_pid():
-            self.holders = [owner_pid]
         if role is Role.MASTER and not self._holders_of(self.own, present):
             self.restart_wait()
             return False  # two masters without workers would pass the member back and forth

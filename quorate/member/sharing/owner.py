@@ -36,7 +36,6 @@ UNREADY_POLL_S = 0.05
 REATTACH_MS = 500  # after a takeover, jobs wait this long for the other processes
 FEED_PAUSE_S = 0.0005  # between two messages of a long feed, which leaves the loop to the node
 MAX_ATTACHED = 1024
-TICK_LEASE_LEVEL = 7  # the feature level that shows that no member runs release 0.3
 
 _SCHEDULES = b"quorate/schedules/"  # `runtime.schedules.PREFIX`, which a member without schedules need not load
 _FIRST_SCHEDULE = kv_ranges.between(_SCHEDULES, kv_ranges.after_prefix(_SCHEDULES), 1)
@@ -60,7 +59,7 @@ class Candidate:
         granted: the last token with which it was allowed to run jobs.
         done: the last token with which it has promised to start no more jobs.
         silent_s: for how long it has left reports unanswered. The owner's own pauses do not count.
-        parent: see `Roster.lineage`. None in a process of release 0.3, which does not report it.
+        parent: see `Roster.lineage`.
     """
 
     joined_ms: int = 0
@@ -69,7 +68,7 @@ class Candidate:
     granted: int = 0
     done: int = 0
     silent_s: float = 0.0
-    parent: int | None = None
+    parent: int = 0
 
 
 class Owner:
@@ -126,15 +125,9 @@ class Owner:
         self.assign_jobs()
 
     @property
-    def supports_tick_leases(self) -> bool:
-        return self.node.feature_level >= TICK_LEASE_LEVEL and self.node.store is not None
-
-    @property
     def leases_ticks(self) -> bool:
-        """Whether a tick needs only its lease. Beside release 0.3, which ignores leases, it needs the tenure too."""
-        # Such a process gets no tenure from this owner, but may still be running a tick from its last one.
-        is_old_job_running = any(each.candidate.parent is None and each.candidate.is_busy for each in self.attached)
-        return self.supports_tick_leases and not is_old_job_running
+        """Whether the member's processes may claim ticks. Those of a witness may not, since it has no store."""
+        return self.node.has_state
 
     @property
     def parents(self) -> list[int]:
@@ -257,13 +250,20 @@ class Owner:
     @property
     def can_read_store(self) -> bool:
         node = self.runtime.actor
-        return node is not None and node.store is not None and node.applied_index > 0  # it is 0 during a restore
+        return node is not None and self._store is not None and node.applied_index > 0  # it is 0 during a restore
 
     def read_store(self, query: bytes) -> Any:
         """Query this member's own store, bypassing the code of a subclass."""
-        store: Any = self.node.store  # the simulator wraps it
+        store = self._store
         result = KeyValue.read(store, query) if isinstance(store, KeyValue) else store.read(query)
         return result.value
+
+    @property
+    def _store(self) -> Any:
+        """The member's store, or a machine that wraps one and passes its attributes on; otherwise None."""
+        node = self.node
+        is_wrapper = node.store is None and hasattr(node.machine, "__quorate_level__")
+        return node.machine if is_wrapper else node.store
 
     def _look_for_schedules(self) -> None:
         if self._steward is not None or not self.can_read_store:
@@ -278,13 +278,13 @@ class Owner:
     def _may_grant(self, tenure: Tenure, chosen: Candidate, present: list[Candidate]) -> bool:
         """Whether the jobs of all other processes have returned, and none is about to start with an earlier token."""
         self._look_for_schedules()
-        if self._steward is not None and self.supports_tick_leases and not self._steward.is_shared(tenure):
+        if self._steward is not None and not self._steward.is_shared(tenure):
             return False  # store the token first, or the jobs would fence off ticks that cannot see it
         is_busy = any(each.is_busy or each.done < each.granted for each in present if each is not chosen)
         return not is_busy and self.runtime.clock.now_ms() >= self._grants_from_ms
 
-    def view(self, candidate: Candidate, since_ms: int) -> View:
-        """Return the report for one attached process, which has started at this time."""
+    def view(self, candidate: Candidate) -> View:
+        """Return the report for one attached process."""
         node = self.node
         runtime = self.runtime
         forwarding = runtime.forwarding
@@ -292,10 +292,8 @@ class Owner:
         members = dict.fromkeys([forwarding.member, *node.configuration.members, node.leader or forwarding.member])
         routes = {id: (forwarding.route(id), forwarding.is_connected(id), forwarding.address(id)) for id in members}
         return View(
-            # An earlier release has no roster, and claims the member from any edition that started before its own.
-            # Reporting a later start keeps it from doing so.
-            edition=self.edition._replace(since_ms=since_ms + 1),
-            successor=() if self.successor is None else self.successor._replace(since_ms=since_ms + 1),
+            edition=self.edition,
+            successor=self.successor or (),
             pid=self._roster.pid,
             is_guest=runtime.settings.is_guest,
             at_ms=self.readiness.at_ms,
@@ -339,7 +337,6 @@ class AttachedProcess(Receiver):
         self._forwarding = owner.runtime.forwarding
         self._loop = owner.runtime.loop
         self._code = b""  # the fingerprint of its machine; empty until it has said hello
-        self._since_ms = 0
         self._streams: dict[str, int] = {}  # by member
         self._feed: Feed | None = None
         self._outbox: list[Message] = []  # results, which wait for the next `flush`
@@ -359,10 +356,8 @@ class AttachedProcess(Receiver):
         pipe.send(("welcome", VERSION, self._forwarding.member, schema))
 
     def on_hello(self, edition: Sequence[Any], joined_ms: int) -> None:
-        theirs = Edition(*edition)
-        self._code = theirs.code
+        self._code = Edition(*edition).code
         self.candidate.joined_ms = joined_ms
-        self._since_ms = theirs.since_ms
         self._owner.check()  # the process's start waits for its first report
 
     def on_claim(self, edition: Sequence[Any]) -> None:
@@ -488,7 +483,7 @@ class AttachedProcess(Receiver):
     def _next_report(self) -> Message:
         """Return a report with the fields that have changed since the last one."""
         told = self._told
-        fields = vars(self._owner.view(self.candidate, self._since_ms))
+        fields = vars(self._owner.view(self.candidate))
         changes = {name: value for name, value in fields.items() if name not in told or told[name] != value}
         self._told = fields
         self._is_report_due = False

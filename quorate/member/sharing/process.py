@@ -630,7 +630,7 @@ class Attached(State):
         report = process.attachment.node
         theirs = Edition(*report.edition)
         successor = Edition(*report.successor) if report.successor else None
-        process.editions.note_owner(theirs, successor, has_roster=bool(report.pid))
+        process.editions.note_owner(theirs, successor)
         self._follow_code(theirs)
         self._report_parent()
         if report.has_replayed:
@@ -680,7 +680,7 @@ class Attached(State):
         editions = process.editions
         if successor is not None:
             return  # a handover is in progress, so wait for the next owner's report
-        has_turn = process.attachment.node.is_guest or editions.may_claim(theirs, self.owner_pid, role)
+        has_turn = process.attachment.node.is_guest or editions.may_claim(theirs, role)
         try:
             # Also at the start: a deploy should fail while the old processes still run.
             if has_turn or (not process.has_started and editions.is_later_than_owner()):

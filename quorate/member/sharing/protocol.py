@@ -69,7 +69,7 @@ class View:
 
     Attributes:
         edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
-        pid: the owner's process id; 0 from a release that has no `Roster`.
+        pid: the owner's process id.
         is_guest: whether the owner is a lone guest in dev mode.
         routes: for each member, its `call_route`, whether it is connected, and its address.
         current_ms: when the state was last known to be up to date.

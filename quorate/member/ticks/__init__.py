@@ -9,7 +9,4 @@ tick with a transaction, calls the function while it renews the claim's lease, a
     claim.py      one attempt at a tick, from its claim to its record
     runner.py     calls the functions, in the host's threads or tasks; all the rest lives on the member's loop
     steward.py    what a member does for schedules even if it declares none
-
-Release 0.3 runs ticks in the leader's tenure, and ignores leases. So as long as a cluster may have such a process, a
-tick needs the tenure as well as its lease; see `Owner.leases_ticks`.
 """

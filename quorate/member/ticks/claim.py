@@ -11,7 +11,7 @@ from quorate.actors.log import logger
 from quorate.actors.runtime.loop import Stop
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
 from quorate.client.store.types import BaseLease, Item
-from quorate.member.leadership import MAX_SLEEP_S, AnyLead
+from quorate.member.leadership import MAX_SLEEP_S
 from quorate.member.schedule import Schedule
 from quorate.raft.errors import NoEffect, QuorateError
 from quorate.runtime.schedules import Progress
@@ -39,7 +39,6 @@ class Claim:
 
     Args:
         progress: the schedule's progress as the claim stores it.
-        lead: the tenure that the tick needs besides its lease, if any.
 
     Attributes:
         revision: the store's revision at which the tick was claimed, which becomes `Tick.claim_token`.
@@ -47,10 +46,9 @@ class Claim:
         interrupt: set by the runner. It wakes or cancels the function.
     """
 
-    def __init__(self, schedule: Schedule, progress: Progress, board: Board, lead: AnyLead | None) -> None:
+    def __init__(self, schedule: Schedule, progress: Progress, board: Board) -> None:
         self.schedule = schedule
         self.progress = progress
-        self.lead = lead
         self.revision = 0
         self.cut_off_s = math.inf
         self.interrupt: Stop | None = None
@@ -89,7 +87,7 @@ class Claim:
         if self._token is None:
             latest = max(self._board.shared.token, self.progress.token)
             # Checked afterwards: once the claim is lost, the latest token may be that of the next attempt.
-            self._token = self.progress.token if self.lead is not None or self.is_lost() else latest
+            self._token = self.progress.token if self.is_lost() else latest
         return self._token
 
     def stop(self, grace_s: float) -> None:
@@ -209,8 +207,7 @@ class Claim:
         return False
 
     def _compare_token(self, shared: SharedToken) -> None:
-        has_tenure_ended = self.lead is not None and self.lead.lost.is_set()
-        if has_tenure_ended or (self._token is not None and shared.token > self._token):
+        if self._token is not None and shared.token > self._token:
             self._is_outdated = True
 
     async def _replace(self, progress: Progress, *, is_last: bool) -> bool:

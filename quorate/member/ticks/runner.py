@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import run
-from quorate.member.leadership import MAX_SLEEP_S, AnyLead, BaseJobs, Lost, TenureWatch
+from quorate.member.leadership import MAX_SLEEP_S, BaseJobs, Lost, TenureWatch
 from quorate.member.schedule import MAX_NAME, AsyncTick, Schedule, Tick
 from quorate.queues import hooks
 from quorate.raft.errors import InvalidConfig
@@ -86,16 +86,6 @@ class Runner:
         self.jobs.start_task("quorate schedules", self._dispatch)
         self.tell(lambda: launcher.loop.spawn(self._schedule))
 
-    @property
-    def needs_tenure(self) -> bool:
-        scheduler = self._scheduler
-        is_claiming = not self.is_stopping and self._has_dispatcher
-        return self.uses_tenure or (is_claiming and scheduler is not None and scheduler.needs_tenure)
-
-    @property
-    def uses_tenure(self) -> bool:
-        return self._scheduler is not None and any(claim.lead for claim in self._scheduler.claims.values())
-
     def wake(self) -> None:
         """Have the scheduler look at a new schedule."""
         if self._scheduler is not None:
@@ -137,9 +127,6 @@ class Runner:
         if sys.flags.interactive or hasattr(sys, "ps1"):  # a shell
             return False
         return self._process.has_code_in_force and not self._ticks.lifecycle.leaves_work_to_others()
-
-    def lead(self) -> AnyLead | None:
-        return self.jobs.current_lead()
 
     def call(self, claim: Claim) -> None:
         self._claimed.append(claim)

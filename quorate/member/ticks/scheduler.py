@@ -12,7 +12,6 @@ from quorate.actors.runtime.loop import Stop
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.transactions import AsyncTransaction
-from quorate.member.leadership import AnyLead
 from quorate.member.schedule import Schedule
 from quorate.raft.errors import QuorateError
 from quorate.runtime.schedules import Progress
@@ -30,7 +29,6 @@ POLL_S = 0.1  # the same, while it waits for its member or for another process
 JUMP_MS = 5000
 MIN_CHALLENGE_S = 1.0  # how long the preferred process may leave work undone
 MAX_CHALLENGE_S = 16.0  # the limit of that wait, if it is alive but has another clock or timetable
-UNLEASED_S = 5.0  # how long to wait for a process of release 0.3 to record its tick, as that release does
 CONFIRM_S = 3.0  # how long ticks wait for the leader to confirm their token, which a daemon never does
 RECORD_S = 2.0  # how long a stop waits for the store, once no function runs
 WITHDRAW_S = 0.25  # the same, if there is only the offer to delete
@@ -45,7 +43,6 @@ class Host(Protocol):
     def can_call(self) -> bool: ...
     def calling(self) -> list[str]: ...
     def is_eager(self) -> bool: ...
-    def lead(self) -> AnyLead | None: ...
     def call(self, claim: Claim) -> None: ...
 
 
@@ -61,14 +58,9 @@ class _Sighting:
 
 
 class Scheduler:
-    """Runs on the member's loop, from a start of the member to its stop.
-
-    Attributes:
-        needs_tenure: whether its ticks run only in the member's tenure.
-    """
+    """Runs on the member's loop, from a start of the member to its stop."""
 
     def __init__(self, host: Host, process: Process, id: str, started_ms: int) -> None:
-        self.needs_tenure = False
         self.claims: dict[str, Claim] = {}
         self._host = host
         self._process = process
@@ -128,9 +120,6 @@ class Scheduler:
         """Start what is due; return when to look again."""
         now_ms = self._host.wall_ms()
         is_able = self._prepare()
-        lead = self._host.lead() if self.needs_tenure else None
-        if self.needs_tenure and lead is None:
-            is_able = False
         if not is_able or abs(now_ms - self._looked_ms) >= JUMP_MS:
             self._able_since_ms = now_ms
             self._sightings.clear()
@@ -139,7 +128,7 @@ class Scheduler:
             return POLL_S
 
         schedules = self._host.schedules.copy()  # any thread may add one
-        ranking = self._rank(schedules) if lead is None else None
+        ranking = self._rank(schedules)
         next_ms = now_ms + 1000 * LOOK_S
         for name, schedule in schedules.items():
             found = self._board.progress.get(name)
@@ -149,7 +138,7 @@ class Scheduler:
             if now_ms >= sighting.idle_until_ms:
                 if schedule.claim_key in self._board.values or schedule.key in self._tasks:
                     continue  # the end of either wakes this loop
-                self._advance(schedule, sighting, ranking, lead)
+                self._advance(schedule, sighting, ranking)
             is_idle = now_ms < sighting.idle_until_ms
             next_ms = min(next_ms, sighting.idle_until_ms if is_idle else now_ms + 1000 * POLL_S)
         return (next_ms - now_ms) / 1000
@@ -157,11 +146,8 @@ class Scheduler:
     def _prepare(self) -> bool:
         """Follow the member; return whether this process can run ticks."""
         process = self._process
-        if process.why_not_ready() or process.failure or not self._host.can_call():
+        if process.why_not_ready() or process.failure or not (process.leases_ticks and self._host.can_call()):
             return False
-        if self.needs_tenure == process.leases_ticks:
-            self.needs_tenure = not process.leases_ticks
-            process.wake()  # an owner assigns the tenure
         self._start(b"", self._board.follow)
         return self._board.is_loaded
 
@@ -177,7 +163,7 @@ class Scheduler:
             self._commit(self._offer.key, change, pause_s=POLL_S)
         return ranking
 
-    def _advance(self, schedule: Schedule, sighting: _Sighting, ranking: Ranking | None, lead: AnyLead | None) -> None:
+    def _advance(self, schedule: Schedule, sighting: _Sighting, ranking: Ranking) -> None:
         """Take the next step of an unclaimed schedule, if one is due and this process is preferred for it."""
         now_s = self._loop.now_s()
         if now_s < sighting.retry_s or schedule.name in self._host.calling():
@@ -191,7 +177,7 @@ class Scheduler:
             sighting.needed_s = now_s
         waited_s = now_s - sighting.needed_s
 
-        if found is not None and ranking is not None:
+        if found is not None:
             if not ranking.is_preferred(schedule.name):
                 if waited_s >= sighting.challenge_after_s:
                     sighting.challenge_after_s = waited_s + min(2 * waited_s, MAX_CHALLENGE_S)
@@ -202,12 +188,10 @@ class Scheduler:
 
         if planned != found:
             self._store_plan(schedule, found, planned)
-        elif planned.is_running and not planned.holder and waited_s < UNLEASED_S:
-            return
         elif planned.is_running or planned.attempts >= MAX_ATTEMPTS:
             self._recover(schedule, planned)
-        elif lead is not None or self._is_token_confirmed():
-            self._claim(schedule, planned, lead)
+        elif self._is_token_confirmed():
+            self._claim(schedule, planned)
         else:
             return
         sighting.retry_s = now_s + RETRY_S  # unless the board shows a change before
@@ -226,7 +210,7 @@ class Scheduler:
         """
         board = self._board
         change = board.if_unchanged(schedule.key, TOKEN).if_absent(schedule.claim_key)
-        if found.is_running and not self.needs_tenure:  # each tenure has a greater token anyway
+        if found.is_running:
             change.put(TOKEN, SharedToken(board.token() + 1).encode())
         progress = found._replace(is_running=False)
         if found.attempts >= MAX_ATTEMPTS:
@@ -255,16 +239,16 @@ class Scheduler:
             self._process.wake()  # an owner may not have noticed the first schedule yet
         return self._loop.now_s() >= self._unconfirmed[shared, term] + CONFIRM_S
 
-    def _claim(self, schedule: Schedule, found: Progress, lead: AnyLead | None) -> None:
+    def _claim(self, schedule: Schedule, found: Progress) -> None:
         progress = found._replace(
             next_ms=schedule.due_ms(found, self._looked_ms),
-            token=self._board.token() if lead is None else lead.token,
+            token=self._board.token(),
             has_begun=True,
             is_running=True,
             holder=next(self._holders),
             attempts=found.attempts + 1,  # counted in advance, in case the tick kills its process
         )
-        claim = Claim(schedule, progress, self._board, lead)
+        claim = Claim(schedule, progress, self._board)
         if found.cut_offs > 1:
             logger.warning(
                 "{} has been cut off {} times before it could finish; raise the schedule's grace, or declare it only "

@@ -46,10 +46,6 @@ class Owner(Protocol):
 
     @property
     def can_read_store(self) -> bool: ...
-    @property
-    def supports_tick_leases(self) -> bool: ...
-    @property
-    def leases_ticks(self) -> bool: ...
     def read_store(self, query: bytes) -> Any: ...
 
 
@@ -80,7 +76,7 @@ class Steward:
         owner = self._owner
         node = self._node
         tenure = owner.tenure
-        if tenure is None or self._is_writing or not (owner.supports_tick_leases and owner.can_read_store):
+        if tenure is None or self._is_writing or not owner.can_read_store:
             return
         stored = self._get(TOKEN)
         found = SharedToken.decode(stored)
@@ -109,17 +105,15 @@ class Steward:
         now_ms = SystemWall().wall_ms()
         stored = [(name, _decode(value)) for name, value in self._list(PREFIX).items()]
         due = [(name, each) for name, each in stored if each is not None and each.next_ms <= now_ms]
-        self._overdue = {each: self._overdue.get(each, 0) + 1 for each in due if not self._is_held(*each)}
+        unclaimed = [(name, each) for name, each in due if self._get(CLAIMS + name.encode()) is None]
+        self._overdue = {each: self._overdue.get(each, 0) + 1 for each in unclaimed}
         for (name, progress), surveys in self._overdue.items():
             if surveys == OVERDUE_SURVEYS:
                 logger.warning(
-                    "the schedule {0!r} was due at {1}, but {2}; if it was removed, delete the key {3!r}",
+                    "the schedule {0!r} was due at {1}, but no process that declares it has claimed it; check their "
+                    "logs and clocks; if it was removed, delete the key {2!r}",
                     name,
                     as_datetime(progress.next_ms).isoformat(),
-                    "no process that declares it has claimed it; check their logs and clocks"
-                    if self._owner.supports_tick_leases
-                    else "below feature level 7 only the process with the leader-only jobs runs ticks, and that "
-                    "process does not declare it",
                     f"quorate/schedules/{name}",
                 )
 
@@ -132,11 +126,6 @@ class Steward:
             await self._loop.sleep(RETRY_S)
         self._is_writing = False
         self._owner.wake()
-
-    def _is_held(self, name: str, progress: Progress) -> bool:
-        if progress.holder or self._owner.leases_ticks:
-            return self._get(CLAIMS + name.encode()) is not None
-        return progress.is_running  # by release 0.3
 
     def _get(self, key: bytes) -> bytes | None:
         value: bytes | None = self._owner.read_store(kv_commands.get(key))

@@ -84,15 +84,13 @@ class Stage(Service):
 
     # Workers, which have none
 
-    def start(self, release=None, site=None, *, options=0, is_dev=False, has_roster=True, **how):
-        """Start a worker, which stays if its member fails or closes. Release 0.3 has no roster."""
+    def start(self, release=None, site=None, *, options=0, is_dev=False, **how):
+        """Start a worker, which stays if its member fails or closes."""
 
         def new_worker(site, **how):
             worker = Worker(site, **how)
             worker.on_over = lambda: None
             worker.lifecycle.settings = replace(worker.lifecycle.settings, is_dev=is_dev)
-            if not has_roster:
-                vars(worker.rendezvous.roster).update(pid=0, enter=lambda *_: None, note_owner=lambda _: None)
             return worker
 
         site = site or self.site

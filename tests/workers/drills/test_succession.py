@@ -44,8 +44,6 @@ SUCCESSIONS = (
     "A exits, A paused, A guest dev",
     "A exits, A guest",
     "A guest dev heir waits, A exits",
-    "A 0.3 exits, B heir waits",
-    "A 0.3, B child exits, B heir",
 )
 
 
@@ -61,7 +59,6 @@ def test_member_passes_to_the_heir_on_time(seed, lineup):
                 options=int("tuned" in words),
                 is_guest="guest" in words,
                 is_dev="dev" in words,
-                has_roster="0.3" not in words,
                 reloader=site.started[-1] if "child" in words else None,
             )
             worker.is_master = "master" in words
