@@ -34,7 +34,7 @@ class _Put:
     deadline: Deadline
     reply: Reply
     call: TracedCall | None
-    added: Added = None
+    added: Added = b""
 
 
 class Producer:

@@ -148,7 +148,6 @@ class Queue(Generic[T]):
         Raises:
             WrongArgument, OutOfBounds: the value has the wrong type, or exceeds 1 MiB. Nothing was added.
             QueueFull, StoreFull, Unavailable: nothing was added.
-            CommandRefused: a `key` or `priority` needs feature level 7, which the cluster lacks. Nothing was added.
             OutcomeUnknown: the job may have been added, or still may be. If you repeat the call, you may get two jobs.
         """
         return run(self._queue.put(value, delay=delay, key=key, priority=priority, timeout=timeout))
@@ -162,9 +161,6 @@ class Queue(Generic[T]):
 
         Returns:
             True if the job was deleted; False if it is running, done or a dead letter.
-
-        Raises:
-            CommandRefused: the cluster is below feature level 7.
         """
         return run(self._queue.cancel(id, timeout))
 
@@ -374,7 +370,7 @@ class AsyncQueue(Generic[T]):
 
     async def discard(self, id: str | None = None, timeout: float = 5.0) -> int:
         """Delete a dead letter, or all of them. Return how many there were."""
-        return await self._jobs.clear_dead(id, timeout, requeue=False)
+        return await self._jobs.discard_dead(id, timeout)
 
     def _new_worker(self) -> Worker:
         consumer = self._workforce.consumer(self._take_policy)

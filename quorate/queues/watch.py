@@ -71,6 +71,6 @@ class ReadyWatch:
                 result = await self._waiter.answer(kv_queue_commands.wait(names)) if names else None
             if result is None:
                 return []
-            if result.outcome == DONE:  # otherwise the member runs an earlier release
+            if result.outcome == DONE:
                 return list(result.value)
         return None

@@ -10,9 +10,7 @@ from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
 
-import pytest
-
-from quorate import Config, LocalCluster, Queue
+from quorate import LocalCluster, Queue
 from quorate.queues import stored
 from quorate.raft.machines import kv_queue_commands as commands
 from quorate.raft.machines.kv import KeyValue
@@ -36,15 +34,13 @@ def in_outline(keys):
     return [each for each in json.loads(masked) if "/line/" not in each[0]]
 
 
-@pytest.mark.parametrize("level", [6, 7])
-def test_queue_writes_the_golden_keys(level, monkeypatch):
+def test_queue_writes_the_golden_keys(monkeypatch):
     monkeypatch.setattr(stored, "wall_ms", lambda: 1_700_000_000_000)
-    with LocalCluster(1, config=Config(feature_level=level)) as cluster:
+    with LocalCluster(1) as cluster:
         assert in_outline(write_every_state(cluster)) == in_outline(json.loads(GOLDEN.read_text()))
 
 
 def write_every_state(cluster):
-    cluster.cluster.set_quota(None)  # waits for the feature level
     queue = Queue(cluster, "mail", Email, attempts=1)
     queue.put(Email("dead", DAY))
     with suppress(OSError), queue.take():

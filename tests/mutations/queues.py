@@ -47,7 +47,4 @@ QUEUES = (
     _bug("a cancelled claim stays", "consumer", "if taker.claim is not None and", "if False and", _SCRIPTED),
     _bug("a lost claim stays", "consumer", "is_undo = self._open_ticket is not None", "is_undo = False", _SCRIPTED),
     _bug("all processes compete", "consumer", "self._is_standby = True", "pass", _SCRIPTED),
-    _bug("two transactions claim one job", "transactions", ".if_revision(ready.key, ready.revision)", ""),
-    _bug("a lease on the next page is missed", "stored", "{page.next_key, *", "{*", _LOCAL),
-    _bug("producers share a slot", "stored", ".if_absent(self._slot_key(slot))", "", _LOCAL),
 )

@@ -3,7 +3,6 @@
 import pytest
 
 from quorate import Barrier, Counter, Lock, NotAppliedHere, OutcomeUnknown, Queue
-from quorate.queues.stored import StoredJobs
 from tests.support.waiting import T
 
 
@@ -18,13 +17,9 @@ def lag(cluster, monkeypatch):
 
 
 @pytest.mark.contract("Q1")
-def test_put_that_lost_its_slot_does_not_claim_to_have_added_the_job(cluster, lag, monkeypatch):
-    async def taken_slot(*_):
-        return 0, 1
-
+def test_put_into_a_full_queue_does_not_claim_to_have_added_the_job(cluster, lag):
     queue = Queue(cluster, "q", int, limit=1)
     queue.put(1, timeout=T)
-    monkeypatch.setattr(StoredJobs, "_free_slot", taken_slot)
     lag()
 
     with pytest.raises(OutcomeUnknown):
@@ -42,7 +37,6 @@ def test_worker_does_not_claim_to_have_finished_its_job(cluster, lag):
 
 @pytest.mark.parametrize(("amount", "step", "stored"), [(1, 0, 1), (2**64, 0, 0), (2**64, 1, 2**64)])
 def test_counter_does_not_claim_to_have_added(cluster, lag, amount, step, stored):
-    cluster.cluster.set_eviction_budget(None, T)  # waits for the level at which only a huge amount takes two steps
     lag(step)
 
     with pytest.raises(OutcomeUnknown):

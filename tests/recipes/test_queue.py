@@ -10,8 +10,6 @@ import gevent
 import pytest
 
 from quorate import (
-    CommandRefused,
-    Config,
     InvalidConfig,
     JobLost,
     LocalCluster,
@@ -25,13 +23,10 @@ from quorate.queues import stored
 from quorate.queues.claims import Claim
 
 
-@pytest.fixture(params=[6, 7], ids=["transactions", "commands"])
-def cluster(request):
-    with LocalCluster(3, config=Config(feature_level=request.param)) as cluster:
+@pytest.fixture
+def cluster():
+    with LocalCluster(3) as cluster:
         yield cluster
-
-
-at_level_7 = pytest.mark.parametrize("cluster", [7], indirect=True)
 
 
 @dataclass
@@ -88,7 +83,6 @@ def test_concurrent_producers_fill_the_queue_exactly(cluster):
 @pytest.mark.contract("Q1")
 def test_delay_holds_whatever_the_producers_clock_says(cluster, monkeypatch):
     queue = Queue(cluster, "q", str)
-    monkeypatch.setattr(stored, "HELD_PAGE", 3)
     with monkeypatch.context() as patch:
         patch.setattr(stored, "wall_ms", lambda: 1)
         for _ in range(4):
@@ -145,7 +139,6 @@ def test_job_that_cannot_be_decoded_is_left_to_others_until_its_attempts_are_use
     assert (letter.attempts, old.requeue(), drain(new)) == (2, 1, ["c"])
 
 
-@at_level_7
 @pytest.mark.contract("Q1")
 def test_key_is_taken_until_its_job_is_done_cancelled_or_dead(cluster, caplog):
     queue = Queue(cluster, "q", int, attempts=1)
@@ -161,16 +154,6 @@ def test_key_is_taken_until_its_job_is_done_cancelled_or_dead(cluster, caplog):
     assert (queue.cancel(id), queue.requeue()) == (False, 0)
     assert "another job has its key" in caplog.text
     assert (drain(queue), queue.requeue(), drain(queue)) == ([6], 1, [5])
-
-
-@pytest.mark.parametrize("cluster", [6], indirect=True)
-def test_key_and_cancel_are_refused_below_level_7(cluster):
-    queue = Queue(cluster, "q")
-    id = queue.put(1)
-    for call in (lambda: queue.put(2, key="k", timeout=2), lambda: queue.cancel(id, 2)):
-        with pytest.raises(CommandRefused, match="needs feature level 7"):
-            call()
-    assert drain(queue) == [1]
 
 
 @pytest.mark.contract("Q3")
@@ -203,7 +186,6 @@ def test_worker_logs_overruns_failures_and_dead_letters(cluster, caplog):
     assert "\nforged" not in caplog.text
 
 
-@at_level_7
 @pytest.mark.contract("Q3")
 def test_coroutine_behind_a_plain_decorator_is_not_done(cluster):
     async def send(job):
@@ -220,7 +202,6 @@ def test_coroutine_behind_a_plain_decorator_is_not_done(cluster):
     assert "has not run; use AsyncQueue" in queue.dead_letters()[0].error
 
 
-@at_level_7
 @pytest.mark.contract("Q3", "Q5")
 def test_exit_uses_an_attempt_unless_a_signal_has_caused_it(cluster):
     queue = Queue(cluster, "q", attempts=1)
@@ -238,7 +219,6 @@ def test_exit_uses_an_attempt_unless_a_signal_has_caused_it(cluster):
     assert [letter.error for letter in queue.dead_letters()] == ["SystemExit: 0"]
 
 
-@at_level_7
 def test_unfit_worker_is_rejected(cluster):
     async def asynchronous(job):
         pass
@@ -297,7 +277,6 @@ def test_workers_drain_a_full_store(cluster):
         assert queue.discard() == 1
 
 
-@at_level_7
 @pytest.mark.parametrize(
     "wrong",
     [
@@ -327,7 +306,6 @@ def test_invalid_job_is_rejected(cluster):
     assert queue.length() == 0
 
 
-@at_level_7
 @pytest.mark.contract("Q1")
 def test_jobs_are_taken_by_priority_and_then_in_order(cluster):
     queue = Queue(cluster, "q", str)
@@ -336,12 +314,9 @@ def test_jobs_are_taken_by_priority_and_then_in_order(cluster):
     assert drain(queue) == list("abcde")
 
 
-@pytest.mark.parametrize("cluster", [6], indirect=True)
-def test_priority_is_refused_rather_than_ignored(cluster):
+def test_invalid_priority_is_refused(cluster):
     queue = Queue(cluster, "q", str)
     for priority in (101, -101, 1.5, True, "high"):
         with pytest.raises(InvalidConfig, match="from -100 to 100"):
             queue.put("a", priority=priority)
-    with pytest.raises(CommandRefused, match="priority needs feature level 7"):
-        queue.put("a", priority=1)
     assert queue.length() == 0

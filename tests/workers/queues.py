@@ -11,9 +11,8 @@ from random import Random
 from unittest.mock import patch
 
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
-from quorate.queues import operations, stored
+from quorate.queues import stored
 from quorate.queues.workforce import FLUSH_S
-from quorate.raft.machines.kv_commands import QUEUE_LEVEL
 from quorate.raft.machines.kv_queues import ABANDONED, _Queue
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -63,10 +62,7 @@ def changes_after(store, job):
 
 
 class Queues(Workload):
-    """Each job's value is a number of its own, by which the attributes know it.
-
-    Some processes use transactions whatever the feature level is, as those of release 0.3 do.
-    """
+    """Each job's value is a number of its own, by which the attributes know it."""
 
     @classmethod
     def prepare(cls, plan, rng):
@@ -79,10 +75,8 @@ class Queues(Workload):
         self._limit = rng.pick((3, 12, 1000))
         self._ttl = rng.pick((0.5, 1, 3))
         self._grace = rng.pick((0, 0.1, 0.6))
-        self._share_of_old = rng.pick((0, 0, 0.5))
         self._numbers = count()
         self._queues = {}
-        self._old = []
         self._putting = []
         self._ids = {}
         self._due_s = {}
@@ -97,12 +91,7 @@ class Queues(Workload):
         self._stopped = []  # a job that ran as a stop began, the revision at its end, and whether the job outlasted it
         self._revision = 0  # the highest that any member has reached
         seed_queues(service)
-        service.enter_context(patch.object(stored, "HELD_PAGE", rng.pick((3, stored.HELD_PAGE))))
-        service.enter_context(patch.object(operations, "_try", partial(self._try, operations._try)))
         self._observe_claims()
-
-    async def _try(self, send, jobs, *arguments):
-        return None if jobs.calls in self._old else await send(jobs, *arguments)
 
     def begin(self, worker):
         if not worker.is_open:
@@ -110,8 +99,6 @@ class Queues(Workload):
         settings = {"attempts": self._attempts, "limit": self._limit, "ttl": self._ttl, "grace": self._grace}
         queue = AsyncQueue(worker.calls, "q", int, backoff=0.1, **settings)
         self._queues[worker] = queue
-        if self._rng.happens(self._share_of_old):
-            self._old.append(worker.calls)
         self._observe_stop(worker, worker.calls._dispatcher.workforce)
         worker.loop.spawn(partial(self._produce, worker, queue))
         concurrency = self._rng.pick((1, 1, 3))
@@ -279,7 +266,7 @@ class Queues(Workload):
         if not worker.rng.acts("command"):
             return
         self._putting.append(worker)
-        await self._call("put", self._put(queue, next(self._numbers), is_old=worker.calls in self._old))
+        await self._call("put", self._put(queue, next(self._numbers)))
         self._putting.remove(worker)
         if (leader := self.service.cluster.leader()) and not leader.is_witness:
             self._check_store(leader)
@@ -297,14 +284,11 @@ class Queues(Workload):
         except (QuorateError, CancelledError) as error:
             self.service.seen[f"{name} raises {type(error).__name__}"] += 1
 
-    async def _put(self, queue, number, is_old):
+    async def _put(self, queue, number):
         delay = self._rng.pick((0, 0, 0, 0.2, 1))
-        key = self._keys[number] = None if is_old else self._rng.pick((None, None, None, "a", "a", "b"))
+        key = self._keys[number] = self._rng.pick((None, None, None, "a", "a", "b"))
         self._due_s[number] = self._latest_log_time_s() + 0.95 * delay  # the hosts' clocks drift
-        leader = self.service.cluster.leader()
-        # Below that level a priority is refused, which would thin out the load.
-        has_priorities = not is_old and leader is not None and leader.feature_level >= QUEUE_LEVEL
-        priority = self._priorities[number] = PRIORITIES[number % len(PRIORITIES)] if has_priorities else 0
+        priority = self._priorities[number] = PRIORITIES[number % len(PRIORITIES)]
         timeout = self._rng.pick((0.1, 1 if key else 5))
         try:
             id = await queue.put(number, delay=delay, key=key, priority=priority, timeout=timeout)
@@ -315,7 +299,7 @@ class Queues(Workload):
             self._answers[number] = id
             return
         self._identify(number, id)
-        if not is_old and self._rng.happens(0.15):
+        if self._rng.happens(0.15):
             self._cancels[id] = None
             self._cancels[id] = await queue.cancel(id, timeout=1)
             self.service.seen[f"cancel returns {self._cancels[id]}"] += 1

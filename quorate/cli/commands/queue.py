@@ -108,7 +108,7 @@ def _clear(jobs: StoredJobs, timeout: float, as_json: bool, id: str | None, is_a
 
         count = run(operations.requeue(jobs, id, timeout))
     else:
-        count = run(jobs.clear_dead(id, timeout, requeue=False))
+        count = run(jobs.discard_dead(id, timeout))
     is_missing = not count and not is_all
     text = f"there is no dead letter {id}" if is_missing else f"{verb} {count}"
     if is_missing and run(jobs.find_dead(id, timeout)):
