@@ -16,7 +16,6 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from quorate.raft.changes import LEARNER, VOTER, Change
-from quorate.raft.features import BASE_LEVEL
 from quorate.raft.membership import MAX_MEMBERS, Configuration
 from quorate.raft.messages import REFUSALS, Message, PreVoteReply, VoteReply
 
@@ -102,8 +101,7 @@ class AddressBook:
         self.passed_on: dict[str, Proven] = {}
         self.doubted: set[str] = set()
         self._given = dict(entries or {})
-        self._bootstrapping = dict(founding or {})
-        self.entries = {id: Entry(address) for id, address in self._bootstrapping.items()} | dict(remembered or {})
+        self.entries = {id: Entry(address) for id, address in (founding or {}).items()} | dict(remembered or {})
         self.stored = dict(remembered or self.entries)
         self._configuration = Configuration.unknown()
         self._last_index = 0  # the last log index at startup
@@ -316,6 +314,4 @@ class AddressBook:
         report = self._reports.get(member, {}).get(configuration.incarnations.get(member, -1))
         if report is None or not report.cluster or report.cluster != configuration.cluster:
             return NOWHERE
-        # Base-level releases report their bootstrap address wherever they run, and do not answer probes.
-        may_repeat = configuration.feature_level == BASE_LEVEL and report.address == self._bootstrapping.get(member)
-        return NOWHERE if may_repeat and not self._is_proven(member, report.address) else report.address
+        return report.address

@@ -287,16 +287,6 @@ def test_leader_records_all_moved_addresses_in_one_change():
     assert changes(found, lambda id: "old " + id) == {}, "nobody is reached there, nor does it reach itself"
 
 
-def test_unverified_bootstrap_address_does_not_replace_the_committed_address():
-    """It is down for a moment, and somebody else answers at its first address."""
-    found = book(founding=OLD, log=[NEW])
-    hear(found, b="old b")
-    assert changes(found, lambda id: found.own if id == "a" else "old b") == {}
-
-    prove(found, b="old b")
-    assert changes(found, lambda id: found.own if id == "a" else "old b") == {"b": (VOTER, "old b")}
-
-
 def test_address_report_from_another_cluster_is_not_committed():
     found = book()
     found.hear("c", "elsewhere", BOUND["c"], CLUSTER + 1)

@@ -27,14 +27,6 @@ MOVING = (
         "for of, address in passed if incarnation in (0, of)]",
         "for of, address in passed if False]",
     ),
-    in_actors(
-        "a report of the bootstrap address is ignored at the base level",
-        "address_book",
-        "found = [report.address if report else NOWHERE, self._listed(member)]",
-        "is_old = self._configuration.feature_level == BASE_LEVEL and report and report.address == "
-        "self._bootstrapping.get(member)\n"
-        "        found = [report.address if report and not is_old else NOWHERE, self._listed(member)]",
-    ),
     _in_book(
         "the first hint is used without a proof",
         "return hints[-1:] if hints and self._is_proven(member, hints[-1]) else hints",

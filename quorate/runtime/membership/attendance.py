@@ -17,7 +17,6 @@ from .census import Census
 from .origin import Parts
 from .seats import Seats
 
-REPORT_LEVEL = 6  # the feature level from which all members answer reports
 POLL_S = 0.02
 RECONNECT_S = 0.5  # for how long a stopping member waits for connections to a majority
 
@@ -63,7 +62,7 @@ class Attendance:
         """Report to the leader. Call this twice per election timeout, if a leader may remove absent members."""
         actor = self._actor
         self._removed_s = min(self._removed_s, self._loop.now_s()) if actor.is_removed else math.inf
-        if actor.leader not in (None, self._name) and actor.configuration.feature_level >= REPORT_LEVEL:
+        if actor.leader not in (None, self._name):
             self._census.ask(actor.leader)
 
     def look(self) -> None:
@@ -101,9 +100,7 @@ class Attendance:
     @property
     def has_seats(self) -> bool:
         """Whether the leader gives out the seats. It does not before the deploy that sets `replicas` has reached it."""
-        is_alone = self._actor.configuration.members == (self._name,)  # a founder is about to raise the level
-        level = self._settings.feature_level if is_alone else self._actor.configuration.feature_level
-        if not self._settings.replicas or level < REPORT_LEVEL:
+        if not self._settings.replicas:
             return False
         answer = self._census.answers.get(self._actor.leader or "")
         return answer is None or Standing.KEEPS_SEATS in answer.report.standing
@@ -111,8 +108,6 @@ class Attendance:
     def call_roll(self) -> list[str]:
         """Ask the other voters again; return those that are silent, are stopping, or do not know this member yet."""
         configuration = self._actor.configuration
-        if configuration.feature_level < REPORT_LEVEL:
-            return []
         absent = []
         for id in configuration.voters:
             if id != self._name and not is_board(configuration.addresses.get(id, "")):

@@ -221,7 +221,7 @@ class Joining:
         now_s = self._loop.now_s()
         unanswered = [seen_s for id, seen_s in self._census.seen_s.items() if id in self._listed]
         if any(now_s > seen_s + 2 * self._timeout_s for seen_s in unanswered):
-            return True  # a peer has a cluster, but does not answer: members of earlier releases send no reports
+            return True  # a peer has a cluster, but does not answer
         if not actor.configuration.members:
             await self._bootstrap.attempt()
         return False
