@@ -15,7 +15,7 @@ from typing import NamedTuple
 from quorate.actors.errors import ResultNotKept, SessionExpired, Unavailable
 from quorate.raft.driver.requests import Propose
 from quorate.raft.errors import OutcomeUnknown
-from quorate.raft.machines.session_commands import CLOSING_LEVEL, FIRST_CHOSEN, close, in_session, open_as
+from quorate.raft.machines.session_commands import FIRST_CHOSEN, close, in_session, open_as
 from quorate.raft.machines.session_table import (
     AHEAD,
     ANSWERED,
@@ -79,12 +79,9 @@ async def open_session(requester: Requester, deadline: Deadline, random_below: C
         if reply.outcome == CROWDED:
             cause = f"the session limit of {reply.value} is reached"
             remedy = "close sessions that you no longer need, or raise the members' --max-sessions"
-        else:
-            cause = f"the feature level is below {CLOSING_LEVEL}"
-            remedy = "the level rises once all members that have joined are up, without --feature-level"
-        refusal = Unavailable("no session could be opened", deadline.timeout_s, {"the leader": cause}, remedy)
+            refusal = Unavailable("no session could be opened", deadline.timeout_s, {"the leader": cause}, remedy)
         await requester.loop.sleep(pause.take_s())
-        if not deadline.left_s:
+        if refusal is not None and not deadline.left_s:
             raise refusal
 
 

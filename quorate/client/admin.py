@@ -9,11 +9,9 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.runtime.loop import run
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.errors import ProposalRefused
-from quorate.raft.features import RELEASE_LEVEL
-from quorate.raft.machines import revocations
+from quorate.raft.machines import kv_quota, revocations
 from quorate.raft.machines.session_table import APPLIED
 
-from .store import operations
 from .store.calls import AsyncKeyValueCalls
 
 if TYPE_CHECKING:
@@ -128,7 +126,6 @@ class ClusterAdmin:
 
         Raises:
             OutOfBounds: the quota is neither None nor a positive integer.
-            CommandRefused: the cluster did not reach feature level 5 in time.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
         """
         run(self._async.set_quota(quota, timeout))
@@ -140,7 +137,7 @@ class ClusterAdmin:
 
         Raises:
             OutOfBounds: the quota is neither None nor a positive integer.
-            ProposalRefused: the cluster has no typed machine, or did not reach feature level 7 in time.
+            ProposalRefused: the cluster has no typed machine.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
         """
         run(self._async.set_machine_quota(quota, timeout))
@@ -148,8 +145,8 @@ class ClusterAdmin:
     def set_eviction_budget(self, budget: int | None, timeout: float = 5.0) -> None:
         """Set how many bytes the keys under `quorate/evictable/` may take before the store evicts some.
 
-        None returns to the default: a fifth of the quota, or 64 MiB if there is none. This needs feature level 7, and
-        fails in the same ways as `set_quota`.
+        None returns to the default: a fifth of the quota, or 64 MiB if there is none. Raises the errors of
+        `set_quota`.
         """
         run(self._async.set_eviction_budget(budget, timeout))
 
@@ -158,7 +155,7 @@ class ClusterAdmin:
 
         Raises:
             InvalidConfig: no token can have this name.
-            ProposalRefused: the cluster did not reach feature level 5 in time, or 4,096 names are already revoked.
+            ProposalRefused: 4,096 names are already revoked.
             Unavailable, OutcomeUnknown: the cluster did not respond in time. The call is safe to repeat.
         """
         run(self._async.revoke_token(name, timeout))
@@ -188,7 +185,6 @@ class ClusterAdmin:
             FileIsThere: the file exists and `force` is not set.
             TakesNoSnapshots: the state machine lacks `snapshot` and `restore`.
             Unavailable: no up-to-date member was found in time, or all were busy with other backups.
-            NotUnderstood: the members run a version without backups.
             BackupCutOff: the connection was lost during the download.
             OSError: the file could not be written.
         """
@@ -257,36 +253,33 @@ class AsyncClusterAdmin:
     async def set_quota(self, quota: int | None, timeout: float = 5.0) -> None:
         """Set the key-value store's quota in bytes, or remove it with None."""
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
-        await operations.set_quota(calls, quota, timeout)
+        await calls._command(kv_quota.set_quota(quota), timeout)
 
     async def set_machine_quota(self, quota: int | None, timeout: float = 5.0) -> None:
         """Set the quota of a typed machine's state in bytes, or remove it with None."""
         from quorate.raft.machines import machine_quota  # imported lazily: few clients need it
 
-        too_low = (
-            f"this quota needs a typed machine and feature level {RELEASE_LEVEL}; upgrade all members, and run none "
-            "with --feature-level. The store has a quota of its own"
-        )
-        await self._administer(machine_quota.set_quota(quota), machine_quota.UNSUPPORTED, too_low, timeout)
+        refusal = "this quota needs a typed machine; the store has a quota of its own"
+        await self._administer(machine_quota.set_quota(quota), timeout, refusal)
 
     async def set_eviction_budget(self, budget: int | None, timeout: float = 5.0) -> None:
         """Set how many bytes the evictable keys may take, or return to the default with None."""
         calls = AsyncKeyValueCalls(self._dispatcher, self._dispatcher.caller_loop)
-        await operations.set_eviction_budget(calls, budget, timeout)
+        await calls._command(kv_quota.set_budget(budget), timeout)
 
     async def revoke_token(self, name: str, timeout: float = 5.0) -> None:
         """Revoke all tokens with this name, including any created later, and close their connections."""
         revocations.check_name(name)
-        await self._manage_tokens(revocations.token_command(revocations.REVOKE, name), timeout)
+        await self._administer(revocations.token_command(revocations.REVOKE, name), timeout)
 
     async def reinstate_token(self, name: str, timeout: float = 5.0) -> None:
         """Undo `revoke_token`, so that the tokens with this name work again."""
         revocations.check_name(name)
-        await self._manage_tokens(revocations.token_command(revocations.REINSTATE, name), timeout)
+        await self._administer(revocations.token_command(revocations.REINSTATE, name), timeout)
 
     async def revoked_tokens(self, timeout: float = 5.0) -> list[str]:
         """Return the revoked names, sorted."""
-        return revocations.names_in(await self._manage_tokens(revocations.token_command(revocations.LIST), timeout))
+        return revocations.names_in(await self._administer(revocations.token_command(revocations.LIST), timeout))
 
     async def backup(self, file: str | Path | BinaryIO, timeout: float = 5.0, *, force: bool = False) -> BackupFile:
         """Write a point-in-time backup, from which `quorate restore` creates a new cluster."""
@@ -311,26 +304,13 @@ class AsyncClusterAdmin:
     def _id(self, member: str) -> str:
         return self._dispatcher.here().core.links.member_id(member)
 
-    async def _manage_tokens(self, command: bytes, timeout: float) -> bytes:
-        too_low = (
-            f"revoking tokens needs feature level {revocations.REVOCATION_LEVEL}; start all members, with "
-            "version 0.2 or later and without --feature-level"
-        )
-        return await self._administer(command, revocations.LEVEL_TOO_LOW, too_low, timeout)
-
-    async def _administer(self, command: bytes, unsupported: str, too_low: str, timeout: float) -> bytes:
-        """Commit an entry. A cluster that has just started replies `unsupported` until it has raised its level."""
-        deadline, pause_s = Deadline(timeout), operations.LEVEL_PAUSE_S
-        while True:
-            reply = await self._dispatcher.call(lambda core, left: core.administer(command, left), deadline.left_s)
-            if reply.outcome == APPLIED:
-                assert type(reply.value) is bytes, reply
-                return reply.value
-            if reply.value != unsupported:
-                raise ProposalRefused(str(reply.value))
-            if deadline.left_s < 4 * pause_s:  # another attempt might not finish in time
-                raise ProposalRefused(too_low)
-            await self._dispatcher.caller_loop.sleep(pause_s)
+    async def _administer(self, command: bytes, timeout: float, refusal: str = "") -> bytes:
+        """Commit an entry, and return its result. `refusal` replaces the cluster's reason for refusing it."""
+        reply = await self._dispatcher.call(lambda core, deadline: core.administer(command, deadline), timeout)
+        if reply.outcome != APPLIED:
+            raise ProposalRefused(refusal or str(reply.value))
+        assert type(reply.value) is bytes, reply
+        return reply.value
 
     async def _ask_each(
         self, kind: DaemonRequest, argument: str | None, timeout: float, all_members: bool

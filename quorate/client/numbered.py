@@ -53,10 +53,6 @@ class OpenedSession(NamedTuple):
     timeout_ms: int
 
 
-class SecondCommand(Exception):
-    """A call needs more than the one command that a sequence number covers. The second command was not sent."""
-
-
 async def open_session(client: AsyncClient, timeout: float) -> OpenedSession:
     """Open a session that outlives the client."""
     core, deadline = client._core, Deadline(timeout)
@@ -76,7 +72,7 @@ async def close_session(client: AsyncClient, id: SessionId, timeout: float) -> N
 class NumberedClient(AsyncClient):
     """A view of a client that sends one command, in a caller's session. Closing it closes the client.
 
-    The command raises the errors of `shared_session.apply_once`, and a further one raises `SecondCommand`.
+    The command raises the errors of `shared_session.apply_once`.
 
     Attributes:
         has_result: whether the cluster has returned the result that it stores under the sequence number.
@@ -97,8 +93,7 @@ class NumberedClient(AsyncClient):
         return checked(await self._apply(StoreBytes(command), timeout))
 
     async def _apply(self, command: bytes, timeout: float) -> Any:
-        if self._is_used:
-            raise SecondCommand
+        assert not self._is_used, "a sequence number covers only one command"
         self._is_used = True
         core, deadline = self._core, Deadline(timeout)
         with in_doubt_when_closed(), shared_session.possibly_repeated():

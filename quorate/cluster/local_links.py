@@ -13,7 +13,6 @@ from pykka import Future
 
 from quorate.actors.client.deadline import Deadline, Pause
 from quorate.actors.client.requester import Requester
-from quorate.actors.client.store_level import wait_for_store
 from quorate.actors.errors import (
     ClusterClosed,
     NotReadable,
@@ -158,7 +157,6 @@ class LocalLinks(Links):
         await self._wait_for_first_machine(deadline)
         if any(sessions.is_store_only for sessions, _ in self._replicas()):
             return _STORE_AS_MACHINE
-        await wait_for_store(requester, deadline)
         return Recipient(_decode_store, _decode_store, is_machine=False)
 
     async def _wait_for_first_machine(self, deadline: Deadline) -> None:

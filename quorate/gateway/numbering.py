@@ -19,7 +19,7 @@ from fastapi import Request, Response
 from quorate.actors.client.shared_session import SessionFull
 from quorate.actors.errors import ResultNotKept, SessionExpired
 from quorate.client.async_client import AsyncClient
-from quorate.client.numbered import SESSION_PATTERN, NumberedClient, SecondCommand, SessionId
+from quorate.client.numbered import SESSION_PATTERN, NumberedClient, SessionId
 from quorate.raft.errors import QuorateError
 from quorate.raft.machines.session_commands import MAX_NUMBER
 from quorate.typed.json_calls import WRONG_TYPE
@@ -85,12 +85,6 @@ async def serve(request: Request, route: Callable[[Request], Awaitable[Response]
         raise Problem(429, "session-full", f"{error}; {remedy}", effect="unknown") from None
     except SessionExpired as error:
         raise Problem(410, "session-expired", str(error), effect="unknown") from None
-    except SecondCommand:
-        cause = (
-            "this request cannot be numbered until all members are upgraded, "
-            "because it takes several commands at the cluster's current feature level"
-        )
-        raise _cannot_be_numbered(cause) from None
     except Exception as error:
         if client.has_result and _is_misfit(error):
             detail = f"this {SEQUENCE} was already used for a different request; give each request its own number"

@@ -7,10 +7,8 @@ from typing import Annotated, cast
 from fastapi import APIRouter, Query, Request
 from pydantic import BaseModel, Field
 
-from quorate.actors.errors import CommandRefused
 from quorate.client.store.as_json import as_item
-from quorate.client.store.results import is_unsupported
-from quorate.raft.machines.kv_commands import COUNTING_LEVEL, DELETE_RANGE, MAX_KEY_BYTES
+from quorate.raft.machines.kv_commands import MAX_KEY_BYTES
 from quorate.raft.machines.kv_ranges import MAX_LIMIT, after_prefix, delete_between
 
 from .callers import Caller
@@ -81,14 +79,6 @@ async def delete_prefix(
 ) -> Deletion:
     """Delete the first 1000 keys with a prefix, atomically."""
     first = query_bytes(request, "prefix")
-    try:
-        # `client.delete_prefix` sends a command for each batch, but a request must take effect entirely or not at all.
-        count, next_key = (await client._command(delete_between(first, after_prefix(first)), timeout)).value
-    except CommandRefused as error:
-        if not is_unsupported(error, DELETE_RANGE):
-            raise
-        raise CommandRefused(
-            f"deleting a prefix needs feature level {COUNTING_LEVEL}; upgrade all members, or list the keys and delete "
-            "them in a transaction"
-        ) from None
+    # `client.delete_prefix` sends a command for each batch, but a request must take effect entirely or not at all.
+    count, next_key = (await client._command(delete_between(first, after_prefix(first)), timeout)).value
     return Deletion(deleted=count, more=next_key is not None)

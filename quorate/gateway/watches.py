@@ -58,7 +58,7 @@ class WatchChange(Key):
         bool | None,
         Field(
             description="Whether this is the last change that the watch reports from its transaction. "
-            "Null below feature level 5."
+            "Null for a change that release 0.1 made."
         ),
     ]
 

@@ -22,7 +22,7 @@ from quorate.client.read_attempts import report_overdue
 from quorate.raft.changes import REMOVED
 from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, Read, ReadAll, TransferLeadership
 from quorate.raft.errors import NotLeader, OutcomeUnknown, RaftError, ReadFailed
-from quorate.raft.machines.session_commands import CLOSING_LEVEL, StoreBytes
+from quorate.raft.machines.session_commands import StoreBytes
 from quorate.runtime.forwarding import Forwarding, MemberConnections
 from quorate.transport_zmq.errors import ClientClosed
 from quorate.transport_zmq.server.translation import BATCHABLE_COMMAND, UNCHECKED_BYTES
@@ -241,7 +241,7 @@ class MemberLinks(RemoteLinks):
 
     def end_session(self, session: int | None) -> None:
         leader = self._actor.leader
-        if session is not None and leader is not None and self._actor.feature_level >= CLOSING_LEVEL:
+        if session is not None and leader is not None:
             self._forwarding.connection(leader).leave(session)
 
     def close(self, session: int | None = None) -> None:

@@ -77,8 +77,7 @@ class AsyncBarrier:
     """A `Barrier` for an `AsyncClient`, with the same arguments and errors."""
 
     # Each party has a leased key, and starts watching the other keys before it writes its own. It therefore observes
-    # the revision at which all parties were present, even if some have left since. It reads the whole prefix, because
-    # the keys of clients before 0.3 do not begin with `STEM`.
+    # the revision at which all parties were present, even if some have left since.
 
     def __init__(self, client: AsyncKeyValueCalls, name: bytes | str, parties: int, *, ttl: float = TTL_S) -> None:
         if type(parties) is not int or not 1 <= parties <= MAX_PARTIES:
@@ -143,7 +142,7 @@ class AsyncBarrier:
         finally:
             self._taken = False
             await keepalive.stop(seconds_of(requests))
-        async with await PrefixCache(self._client, self._prefix, _is_party).open(requests) as cache:
+        async with await PrefixCache(self._client, self._prefix, _is_party, STEM).open(requests) as cache:
             # A party re-enters only after all parties have left, so its new key has a higher revision than this
             # departure.
             while any(revision < left for revision in cache.revisions.values()):
@@ -153,7 +152,7 @@ class AsyncBarrier:
 
     async def _arrive(self, keepalive: LeaseKeepalive, waiting: Deadline | None, requests: Deadline | None) -> bool:
         """Write this party's key and wait for all others; return False on timeout."""
-        async with await PrefixCache(self._client, self._prefix, _is_party).open(requests) as cache:
+        async with await PrefixCache(self._client, self._prefix, _is_party, STEM).open(requests) as cache:
             arriving = self._client.txn().put(self._key, b"", lease=keepalive.lease)
             revision = (await arriving.commit(seconds_of(requests))).revision
             keepalive.require_key(self._key, revision)

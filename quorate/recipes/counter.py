@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import Any
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import CommandRefused, NotANumber
+from quorate.actors.errors import CommandRefused, NotANumber, Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
-from quorate.client.store.updates import rewrite
+from quorate.client.store.results import in_doubt_without_result
 from quorate.raft.errors import InvalidConfig
-from quorate.raft.machines.kv import DONE, Result
-from quorate.raft.machines.kv_commands import PUT, OutOfBounds
+from quorate.raft.machines.kv_commands import OutOfBounds
 from quorate.raft.machines.kv_updates import OVERFLOW
 
 from .clients import awaitable, coroutines_of
-
-if TYPE_CHECKING:
-    from quorate.raft.machines.kv_updates import Resolved
 
 
 class Counter:
@@ -29,7 +25,7 @@ class Counter:
     A key that has a lease or a time to live keeps it.
 
     Each addition takes effect exactly once, even across leader changes. It is one log entry, see `Client.incr`.
-    Below feature level 7, or beyond 64 bits, concurrent additions conflict and are retried.
+    Beyond 64 bits, concurrent additions conflict and are retried.
     """
 
     def __init__(self, client: KeyValueCalls, key: bytes | str) -> None:
@@ -85,13 +81,21 @@ class AsyncCounter:
 
     async def _add_beyond_64_bits(self, amount: int, deadline: Deadline) -> int:
         """Add with Python's integers, which have no bounds, and more spellings than the store's."""
-
-        def resolve(value: bytes | None, lease: int) -> Resolved:
-            number = amount + (0 if value is None else self._number(value))
-            return (PUT, self._key, b"%d" % number, lease), Result(DONE, number)
-
-        result = await rewrite(self._client, self._key, resolve, deadline)
-        return int(result.value)
+        key = self._key
+        with in_doubt_without_result():
+            outcome = await self._client.txn().get(key).commit(deadline.left_s)
+        while True:
+            item: Any = outcome.results[0]
+            value, revision, lease = (b"0", 0, 0) if item is None else (item.value, item.revision, item.lease)
+            number = self._number(value) + amount
+            change = self._client.txn().if_revision(key, revision).put(key, b"%d" % number, lease=lease)
+            with in_doubt_without_result():
+                outcome = await change.otherwise().get(key).commit(deadline.left_s)
+            if outcome.succeeded:
+                return number
+            if not deadline.left_s:
+                cause = "every attempt to update the key conflicted with another client"
+                raise Unavailable(cause, deadline.timeout_s, {}, "increase the timeout")
 
     def _number(self, value: bytes) -> int:
         try:

@@ -42,7 +42,7 @@ from .scalars import Address, Choice, Converted, Member, Plain, Urls
 from .type_names import written
 
 DESCRIBE = b"describe"
-"""The query that a typed machine answers with its description. It names no version, so release 0.1 rejects it."""
+"""The query that a typed machine answers with its description."""
 
 DESCRIBE_STATE = b"describe state"
 """The query for the types of the machine's fields and alarms, which a snapshot does not record."""
@@ -52,8 +52,8 @@ FORMAT = 1
 Type = dict[str, Any]
 
 
-def description_of(machine: Any, declared: Iterable[Declared], version: int, is_upgrading: bool) -> bytes:
-    """Return the answer to `DESCRIBE`. While `is_upgrading` from 0.1, an exception in a command stops members."""
+def description_of(machine: Any, declared: Iterable[Declared], version: int) -> bytes:
+    """Return the answer to `DESCRIBE`."""
     describer = Describer(version)
     calls = {each.stored_name: describer.call(each) for each in declared if each.mark.since <= version}
     return pack_state(
@@ -64,7 +64,7 @@ def description_of(machine: Any, declared: Iterable[Declared], version: int, is_
             "version": version,
             "newest": machine.version,
             "stops_on_error": machine._stops_on_error,
-            "is_upgrading": is_upgrading,
+            "is_upgrading": False,  # clients of release 0.4 require this field
             "calls": calls,
             "records": describer.records,
         }

@@ -5,16 +5,17 @@ The client must have been created with `machine=AnyMachine`.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, cast
 
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.requests import LINEARIZABLE, STALE
-from quorate.transport_zmq.errors import NotAnswerable, WrongMachine
+from quorate.transport_zmq.errors import WrongMachine
 
 from .answers import REFUSED, REJECTED_BY_STORE
 from .description import DESCRIBE, FORMAT
-from .encoding import LEVEL, Misfit, UnknownValue
+from .encoding import Misfit, UnknownValue
 from .errors import NeedsVersion, Refused, UnknownCommand, WrongArgument
 from .json_values import JsonTypes
 from .packing import Refusal, pack, unpack, unpacker
@@ -29,15 +30,9 @@ WRONG_TYPE = "the result does not have the described type"
 
 _NOT_TYPED = "the cluster runs {}, which is not a typed machine, so it has no commands or queries to call"
 _TOO_NEW = "the members describe {} in a later format; upgrade this client"
-_TOO_OLD = (
-    "no reachable member describes {}; that needs a typed machine and Quorate 0.2, so upgrade at least one member that "
-    "is not a witness"
-)
-_UNVALIDATED = "{} cannot be called with JSON, which bypasses the validation of {}, {}"
-_STOPS_ON_ERROR = "because with stop_on_error=True a bad value could stop every member; use a Python client"
-_UPGRADING = (
-    "until every member runs Quorate 0.2 and the feature level is 5, because a bad value could stop them all; use a "
-    "Python client for now"
+_UNVALIDATED = (
+    "{} cannot be called with JSON, which bypasses the validation of {}, because with stop_on_error=True a bad value "
+    "could stop every member; use a Python client"
 )
 
 
@@ -57,7 +52,6 @@ class DescribedMachine:
         self.version: int = description["version"]
         self.calls: dict[str, dict[str, Any]] = description["calls"]
         self.types = JsonTypes(description["records"])
-        self._is_upgrading: bool = description["is_upgrading"]
         self._stops_on_error: bool = description["stops_on_error"]
         self._newest: int = description["newest"]
 
@@ -79,9 +73,8 @@ class DescribedMachine:
             Refused: the command relies on validators, and an exception in it would stop the members.
         """
         call = self.find(name)
-        if call["is_command"] and call["validated"] and (self._stops_on_error or self._is_upgrading):
-            reason = _STOPS_ON_ERROR if self._stops_on_error else _UPGRADING
-            raise Refused(_UNVALIDATED.format(f"{self.name}.{name}", " and ".join(call["validated"]), reason))
+        if call["is_command"] and call["validated"] and self._stops_on_error:
+            raise Refused(_UNVALIDATED.format(f"{self.name}.{name}", " and ".join(call["validated"])))
         declared = call["arguments"]
         try:
             values = self.types.read_fields(declared, arguments)
@@ -144,7 +137,7 @@ async def describe(client: AsyncKeyValueCalls, timeout: float, is_stale: bool = 
     The read is linearizable unless `is_stale`, because a member that is catching up still has an earlier version.
 
     Raises:
-        WrongMachine: the machine is not typed, or all reachable members run release 0.1.
+        WrongMachine: the machine is not typed.
         Unavailable: no member answered in time.
     """
     return await client._dispatcher.call(
@@ -153,26 +146,12 @@ async def describe(client: AsyncKeyValueCalls, timeout: float, is_stale: bool = 
 
 
 async def _describe(core: Core[RemoteLinks], deadline: Deadline, is_stale: bool) -> DescribedMachine:
-    async def ask(member: str | None) -> DescribedMachine | None:
-        try:
-            if is_stale:
-                answer = (await core.read(DESCRIBE, deadline, STALE, member)).value
-            else:
-                answer = await core.read(DESCRIBE, deadline, LINEARIZABLE, member)
-            return DescribedMachine(next(unpacker([answer]), {}))
-        except (NotAnswerable, LookupError, TypeError, ValueError):
-            return None  # the member runs 0.1, or a machine of another kind
-
     about = await core.links.about(deadline)
-    if about.is_typed is False:
-        raise _not_described(_NOT_TYPED, about.machine)
-    if about.is_typed and (found := await ask(None)):
-        return found
-    for each in await core.links.ask_each("status", None, Deadline(deadline.left_s / 2), True):
-        status = each.value or {}
-        if status.get("machine") and status["supported_level"] >= LEVEL and (found := await ask(status["id"])):
-            return found
-    raise _not_described(_TOO_OLD, about.machine)
+    if about.is_typed:
+        answer = await core.read(DESCRIBE, deadline, STALE if is_stale else LINEARIZABLE)
+        with suppress(LookupError, TypeError, ValueError):  # from a member that has yet to add the machine
+            return DescribedMachine(next(unpacker([answer.value if is_stale else answer]), {}))
+    raise _not_described(_NOT_TYPED, about.machine)
 
 
 def _not_described(message: str, machine: str | None) -> Exception:

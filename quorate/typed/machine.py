@@ -289,7 +289,7 @@ class Machine:
     def read(self, query: bytes) -> bytes:
         """Answer an encoded query."""
         if query == DESCRIBE:
-            return self._inside.schema.described.description(self._inside.version, self._inside.is_first)
+            return self._inside.schema.described.description(self._inside.version)
         if query == DESCRIBE_STATE:
             view = self._inside.schema.stored
             return state_description_of(view.machine.version, view.fields.values(), view.alarm_kinds)

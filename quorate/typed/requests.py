@@ -4,8 +4,7 @@ A request consists of the lowest version that the call needs, the call's name an
 msgpack list. So `claim("w1")` becomes `1 claim(worker,lease_ms)` and `["w1", 5000]`. Later machine versions may add and
 reorder arguments.
 
-A leading zero, as in `01 claim(…)`, means that the client can read answers in encoding 2. Members running 0.1.0 ignore
-the zero.
+A leading zero, as in `01 claim(…)`, means that the client can read answers in encoding 2.
 
 A rejected request gets the same answer from every member, even from one whose class is newer than the active version.
 """
@@ -19,7 +18,6 @@ from typing import Any, NamedTuple
 
 from quorate.actors.arguments import signature_of
 from quorate.actors.errors import ResultNotKept
-from quorate.actors.log import logger
 from quorate.raft.errors import PortableError
 
 from .annotations import Kinds, annotations_of, check_default, check_unique, in_place, marks_of, since_of, stored_name
@@ -35,7 +33,6 @@ MAX_COMMAND_VALUES = 1 << 20
 MAX_QUERY_VALUES = 1 << 17  # lower, because decoding time is the only limit on the query rate
 
 _LEAN = replace(REQUEST_2, is_lean=True)
-_WITHOUT_ZONES = replace(REQUEST_2, has_zones=False)
 
 OTHER_CLASS = "but needs the same class as the members"  # in the error for a result that cannot be read
 OWN_ARGUMENTS = frozenset(("timeout", "consistency"))  # reserved for the client's own use
@@ -84,7 +81,6 @@ class Declared:
         self.place = place = f"{machine.__name__}.{self.name}"
         self.stable_place = f"{machine.name}.{self.name}"
         self._machine = machine
-        self._has_warned = False
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
             raise InvalidMachine(f"{place} is async or a generator; it must return its result directly")
         annotations = annotations_of(function, function.__module__)
@@ -157,25 +153,13 @@ class Declared:
     def older_form(self, args: tuple[Any, ...], kwargs: dict[str, Any], error: UnknownCommand | NeedsVersion) -> bytes:
         """Re-encode a rejected request, or raise `error` if that cannot help.
 
-        Members before encoding 2 reject time zones, so those become UTC offsets. Otherwise, values that equal their
-        defaults are left out, because they may not be in force yet.
+        Values that equal their defaults are left out, because they may not be in force yet.
         """
         if not (error.argument if isinstance(error, UnknownCommand) else error.needed == error.in_force):
             raise error
-        sent, request = self.encode(args, kwargs), self.encode(args, kwargs, _WITHOUT_ZONES)
-        if isinstance(error, NeedsVersion) or request == sent:
-            request = self.encode(args, kwargs, _LEAN)
-            if request == sent:
-                raise error
-            return request
-        if not self._has_warned:
-            self._has_warned = True
-            logger.warning(
-                "{} sends {} with its UTC offset instead of its time zone; zones need feature level 5, which the "
-                "cluster reaches when every member runs this release",
-                self.place,
-                error.argument,
-            )
+        request = self.encode(args, kwargs, _LEAN)
+        if request == self.encode(args, kwargs):
+            raise error
         return request
 
     def _bound(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Any]:

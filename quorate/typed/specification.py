@@ -126,8 +126,8 @@ class Specification:
         return Extraction(self.machine, self.fields.values(), self.commands.declared.values(), self.alarm_arguments)
 
     @lru_cache(maxsize=16)  # noqa: B019
-    def description(self, version: int, is_upgrading: bool) -> bytes:
-        return description_of(self.machine, self.calls.values(), version, is_upgrading)
+    def description(self, version: int) -> bytes:
+        return description_of(self.machine, self.calls.values(), version)
 
     @cached_property
     def field_users(self) -> dict[str, list[str]]:

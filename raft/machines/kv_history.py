@@ -38,8 +38,7 @@ DETAILED = 2  # each change has two more fields: the previous value, and whether
 PREVIOUS = 4  # with `DETAILED`: fill in the previous value
 
 NO_PREVIOUS = (
-    "previous values are recorded only from feature level 5 on; "
-    "upgrade every member to 0.2 or later and start a new watch, or watch without previous values"
+    "previous values are recorded only from feature level 5 on; start a new watch, or watch without previous values"
 )
 
 

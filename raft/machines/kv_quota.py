@@ -32,7 +32,6 @@ _QUOTA_PER_BUDGET = 5
 _BUDGET_WITHOUT_QUOTA_BYTES = 64 * 1024 * 1024
 MAX_EVICTIONS = 4096  # for one command: enough for the largest write, but a lowered budget cannot stall the members
 
-BAD_FLAG = "the default flag must be 0 or 1, and the quota must not be 0"
 
 FULL = "the store is full"
 """The start of the problem in the result of a refused write."""
@@ -68,7 +67,7 @@ def decode(data: bytes) -> "tuple[int, bool]":
     quota_bytes, at = take_revision(data, at, "quota")
     check_end(data, at)
     if flag > 1 or quota_bytes == UNSET:
-        raise MalformedCommand(BAD_FLAG)
+        raise MalformedCommand("the default flag must be 0 or 1, and the quota must not be 0")
     return quota_bytes, flag == 1
 
 

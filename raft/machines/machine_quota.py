@@ -7,7 +7,6 @@ from .kv_quota import checked_quota
 from .session_commands import QUOTA
 
 PREFIX = bytes([QUOTA])
-UNSUPPORTED = f"there is no kind {QUOTA}"  # the reply below feature level 7, and without a typed machine
 
 SET = b"s"  # an admin's quota, or `kv_quota.UNLIMITED`
 DEFAULT = b"d"  # the quota, unless there is one already

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
 REVOCATION_LEVEL = 5
 REVOCATIONS_SECTION = "revocations"
 PREFIX = bytes([TOKENS])
-LEVEL_TOO_LOW = f"there is no kind {TOKENS}"  # the reply of every release below `REVOCATION_LEVEL`
 MAX_REVOKED = 4096
 MAX_NAME_LENGTH = 64
 NAME_RULE = f"1 to {MAX_NAME_LENGTH} letters, digits and the characters . _ - @, starting with a letter or digit"

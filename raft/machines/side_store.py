@@ -21,8 +21,6 @@ SECTION = "store"
 # No log entry records this, and it decides which writes are refused, so changing it takes a new feature level.
 FIRST_QUOTA_BYTES = 320 * 1024 * 1024
 
-LEVEL_TOO_LOW = f"the store beside a state machine needs feature level {STORE_LEVEL}"
-
 _QUERY_TAG = b"K"  # not a type tag of `result_codec`, so no query of a user's machine begins with it
 
 
@@ -35,7 +33,7 @@ def new_store() -> KeyValue:
 
 
 def encode_query(query: "Any") -> bytes:
-    """Encode a query for the network. Release 0.1 rejects one for the store, so it never reaches a user's machine."""
+    """Encode a query for the network."""
     return _QUERY_TAG + query if type(query) is StoreBytes else result_codec.encode(query)
 
 
@@ -96,9 +94,8 @@ class SideStore:
         self.is_used = chunks is not None
 
     def _check_level(self) -> None:
-        level = self.active_level()
-        if level < STORE_LEVEL:
-            raise ReadFailed(f"{LEVEL_TOO_LOW}, and the cluster is at level {level}")
+        if self.active_level() < STORE_LEVEL:
+            raise ReadFailed("this node has not applied enough of its log to serve the store")
 
 
 class NoSideStore:

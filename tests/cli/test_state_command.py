@@ -66,7 +66,7 @@ def test_member_describes_the_fields_of_its_typed_machine(stock):
 
 
 def test_member_that_cannot_describe_its_fields_needs_the_class(stock, monkeypatch):
-    with monkeypatch.context() as patch:  # as in release 0.1
+    with monkeypatch.context() as patch:
         patch.setattr("quorate.typed.machine.DESCRIBE_STATE", None)
         assert "--machine MODULE:NAME" in stock("state", code=2)
     assert stock.json("state", *STOCK)["machine"]["fields"] == FIELDS

@@ -252,24 +252,6 @@ def test_node_that_cannot_serve_a_backup_reports_why(tmp_path, closing, monkeypa
         client.cluster.backup(tmp_path / "backup")
 
 
-def test_backup_during_an_upgrade_uses_an_upgraded_member(tmp_path, closing, monkeypatch):
-    nodes = cluster(closing, tmp_path)
-    upgraded = [leading(nodes).port]
-    back_up = client_port.ClientPort._back_up
-
-    def old_or_new(port, caller, request, now_s):
-        if port not in upgraded:
-            raise NotUnderstood(port._member, request.kind)
-        back_up(port, caller, request, now_s)
-
-    monkeypatch.setattr(client_port.ClientPort, "_back_up", old_or_new)
-    client = closing(Client(endpoints_of(nodes)))
-    assert client.cluster.backup(tmp_path / "backup", 30).file.exists()
-    upgraded.clear()
-    with pytest.raises(NotUnderstood):
-        client.cluster.backup(tmp_path / "another", 30)
-
-
 def test_unfetched_backups_expire_and_free_their_slots(monkeypatch):
     told = []
     taking = backups.Backups("n1")

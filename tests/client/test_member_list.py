@@ -55,15 +55,14 @@ def test_lagging_member_does_not_undo_a_move():
     assert discovery.members.contacts["n2"].address == "new:1"
 
 
-def test_report_without_a_configuration_replaces_the_list_only_if_it_names_a_leader():
-    """Members that run 0.1 send such reports."""
+def test_report_without_a_configuration_only_adds_its_leader():
     discovery = Discovery()
     discovery.learn(OURS, report(addresses_of(["n1", "n2"]), ["n1", "n2"], 9))
     discovery.learn(OURS, report(addresses_of(["n1"])))
     assert set(discovery.members.contacts) == {"n1", "n2"}
 
     discovery.learn(OURS, report(addresses_of(["n2", "n3"]), leader="n3"))
-    assert set(discovery.members.contacts) == {"n2", "n3"}
+    assert set(discovery.members.contacts) == {"n1", "n2", "n3"}
 
 
 def test_lists_of_two_clusters_are_never_mixed():

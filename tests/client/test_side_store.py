@@ -1,15 +1,16 @@
 """The store beside a user's state machine, through the client port."""
 
+import gevent
 import pytest
 
-from quorate import Client, Config, KeyValue, NotWatchable, Unauthorized, Unavailable, WrongMachine
+from quorate import Client, KeyValue, NotWatchable, Unauthorized, Unavailable, WrongMachine
 from quorate.raft.driver.requests import Propose
 from quorate.raft.machines import kv_commands, kv_quota
 from quorate.raft.machines.session_commands import StoreBytes, plain
 from tests.support.front_ends import FRONT_ENDS
 from tests.support.keyring import Keyring
 from tests.support.machines import Sums
-from tests.support.served import cluster, endpoints_of
+from tests.support.served import cluster, endpoints_of, leading
 from tests.support.shell import Shell
 from tests.support.waiting import T
 from tests.typed.machines import Stock
@@ -80,14 +81,19 @@ def test_a_plain_client_shares_the_one_store_of_a_renamed_subclass(tmp_path, clo
 
 
 @pytest.mark.contract("C12", "M10")
-def test_store_calls_below_level_5_name_the_cause_and_the_remedy(tmp_path, closing):
-    config = Config(election_timeout_ms=50, heartbeat_interval_ms=10, feature_level=4)
-    (node,) = cluster(closing, tmp_path, ids=ALONE, machine=Sums, config=config)
+def test_commands_wait_while_the_leader_reports_level_1(tmp_path, closing, monkeypatch):
+    """A leader of release 0.4 would apply them, if a member has failed right after the bootstrap."""
+    (node,) = cluster(closing, tmp_path, ids=ALONE, machine=Sums)
+    leading([node])
+    hello = node.port.hello
+    monkeypatch.setattr(node.port, "hello", lambda: hello() | {"feature_level": 1})
     client = closing(Client(node.port.address, machine=Sums))
-    client.propose(b"1", T)
 
-    with pytest.raises(Unavailable, match=r"needs feature level 5.*start every member"):
-        client.put("k", "v", timeout=2)
+    with pytest.raises(Unavailable, match="it has not reached feature level 7"):
+        client.incr("n", timeout=0.5)
+
+    gevent.spawn_later(0.2, monkeypatch.undo)
+    assert client.incr("n", timeout=T) == 1
 
 
 @pytest.mark.contract("C6", "C12")

@@ -148,7 +148,6 @@ def test_dropped_watch_frees_its_slot(owner, tmp_path, closing, monkeypatch):
 @pytest.mark.contract("C7")
 def test_events_carry_previous_values_and_mark_the_end_of_a_transaction(client, closing):
     client.put("a", "1", timeout=NEXT_S)
-    until(lambda: all(each.node["feature_level"] >= 5 for each in client.status(NEXT_S)), timeout=NEXT_S)
     plain, detailed = closing(client.watch(prefix="")), closing(client.watch("a", previous=True))
 
     revision = client.txn().put("a", "2").put("b", "").commit(NEXT_S).revision

@@ -4,21 +4,15 @@ import gevent
 import pytest
 
 from quorate import CommandRefused, Counter, LocalCluster, Lock, NotANumber, OutOfBounds, Queue, StoreFull
-from quorate.cluster.local_cluster import LOCAL_CONFIG
 from quorate.raft.machines import kv
-from tests.support.local_clusters import leader_status
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C6")
 
-at_level_7 = pytest.mark.parametrize("cluster", [7], indirect=True)
 
-
-@pytest.fixture(params=[4, 6, 7])
-def cluster(request):
-    with LocalCluster(1, config=LOCAL_CONFIG.replaced(feature_level=request.param)) as cluster:
-        cluster.get("a", T)
-        until(lambda: leader_status(cluster).feature_level == request.param, "the feature level rises")
+@pytest.fixture
+def cluster():
+    with LocalCluster(1) as cluster:
         yield cluster
 
 
@@ -81,7 +75,6 @@ def test_counter_takes_any_python_integer(cluster):
     assert counter.add(10**30) == counter.add(0) == 10**30 + 2**63 + 1
 
 
-@at_level_7
 def test_full_cache_and_full_store_leave_each_other_alone(cluster):
     cluster.cluster.set_quota(50_000)
     cluster.put("quorate/evictable/sessions/ann", "logged in", ttl=600)
@@ -99,12 +92,6 @@ def test_full_cache_and_full_store_leave_each_other_alone(cluster):
     assert cluster.incr("quorate/evictable/hits/ann", ttl=600) == 1
     with pytest.raises(StoreFull):
         cluster.incr("hits")
-
-
-@pytest.mark.parametrize("cluster", [6], indirect=True)
-def test_budget_names_the_feature_level_that_it_needs(cluster):
-    with pytest.raises(CommandRefused, match="needs feature level 7"):
-        cluster.cluster.set_eviction_budget(1000, 1)
 
 
 def test_evictable_key_ages_in_an_idle_cluster_whose_leader_keeps_changing(monkeypatch):

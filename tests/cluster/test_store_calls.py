@@ -1,12 +1,8 @@
 """Revisions, TTLs, lease inspection, prefix deletion and the quota, through the client calls of a local cluster."""
 
-from types import SimpleNamespace
-
-import gevent
 import pytest
 
 from quorate import (
-    CommandRefused,
     Compacted,
     Item,
     KeyValue,
@@ -19,12 +15,8 @@ from quorate import (
     StoreUsage,
     Unavailable,
 )
-from quorate.actors.runtime.loop import run
-from quorate.client.store import operations
-from quorate.cluster.local_cluster import LOCAL_CONFIG
-from quorate.raft.features import FEATURE_LEVEL
+from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.machines import kv_commands, kv_leases, kv_quota
-from tests.support.local_clusters import leader_status
 from tests.support.waiting import T, until
 
 
@@ -40,10 +32,6 @@ class Recording(KeyValue):
         return super().apply(command)
 
 
-def at_level(level, **settings):
-    return LocalCluster(1, config=LOCAL_CONFIG.replaced(feature_level=level), **settings)
-
-
 def wait_for_default_quota(cluster):
     until(lambda: cluster.usage(T).quota == kv_quota.DEFAULT_BYTES)
 
@@ -52,14 +40,6 @@ def wait_for_default_quota(cluster):
 def cluster():
     with LocalCluster(1) as cluster:
         wait_for_default_quota(cluster)
-        yield cluster
-
-
-@pytest.fixture(params=[4, FEATURE_LEVEL], ids="level {}".format)
-def any_level(request):
-    with at_level(request.param) as cluster:
-        cluster.wait_for_leader(T)
-        until(lambda: leader_status(cluster).feature_level == request.param)
         yield cluster
 
 
@@ -75,15 +55,15 @@ def put_many(cluster, keys, **settings):
 
 
 @pytest.mark.contract("C7")
-def test_new_cluster_counts_revisions_from_the_first_write(any_level):
-    any_level.put("a", "old", timeout=T)
-    any_level.put("a", "new", timeout=T)
+def test_new_cluster_counts_revisions_from_the_first_write(cluster):
+    cluster.put("a", "old", timeout=T)
+    cluster.put("a", "new", timeout=T)
 
-    with any_level.watch("a", from_revision=1, timeout=T) as watch:
+    with cluster.watch("a", from_revision=1, timeout=T) as watch:
         events = [watch.next(T), watch.next(T)]
 
     assert [(event.revision, event.value) for event in events] == [(2, b"old"), (3, b"new")]
-    assert any_level.put_item("b", "1", timeout=T) == Item(b"b", b"1", 4, 0)
+    assert cluster.put_item("b", "1", timeout=T) == Item(b"b", b"1", 4, 0)
 
 
 @pytest.mark.contract("C7")
@@ -104,7 +84,13 @@ def test_new_cluster_with_a_late_member_counts_revisions_and_gets_the_default_qu
 
 @pytest.mark.contract("C7")
 def test_read_of_an_uncounted_store_starts_the_count():
-    with at_level(4, machine=Recording) as cluster:
+    class Uncounted(Recording):
+        """Like a store of release 0.1 that has applied no command since its upgrade."""
+
+        def __quorate_level__(self, level):
+            super().__quorate_level__(min(level, 4))
+
+    with LocalCluster(1, machine=Uncounted) as cluster:
         cluster.put("a", "old", timeout=T)
         assert cluster.machine("n1").commands == [kv_commands.put(b"a", b"old")]
 
@@ -136,13 +122,13 @@ def test_wrapper_that_delegates_to_a_store_gets_only_its_clients_commands():
         assert cluster.machine("n1").commands == [kv_commands.put(b"a", b"1")]
 
 
-def test_put_with_ttl_expires_at_any_level(any_level):
-    item = any_level.put_item("a", "1", timeout=T, ttl=3600)
-    outcome = any_level.txn().if_absent("a").put("b", "", ttl=3600).otherwise().put("c", "", ttl=0.1).commit(T)
+def test_put_with_ttl_expires(cluster):
+    item = cluster.put_item("a", "1", timeout=T, ttl=3600)
+    outcome = cluster.txn().if_absent("a").put("b", "", ttl=3600).otherwise().put("c", "", ttl=0.1).commit(T)
 
-    assert any_level.lease_info(item.lease, T).keys == [b"a"]
+    assert cluster.lease_info(item.lease, T).keys == [b"a"]
     assert outcome.results == [item.revision + 1]
-    until(lambda: keys_of(any_level) == [b"a"])
+    until(lambda: keys_of(cluster) == [b"a"])
 
 
 @pytest.mark.contract("C6")
@@ -157,28 +143,28 @@ def test_put_with_ttl_leaves_no_lease_behind(cluster):
     assert [lease.id for lease in cluster.leases(T)] == [granted.id]
 
 
-def test_cas_keeps_the_lease_only_on_request(any_level):
-    lease = any_level.put_item("a", "1", timeout=T, ttl=3600).lease
+def test_cas_keeps_the_lease_only_on_request(cluster):
+    lease = cluster.put_item("a", "1", timeout=T, ttl=3600).lease
 
-    assert not any_level.cas("a", "other", "2", T, keep_lease=True)
-    assert not any_level.cas("0", "1", "2", T, keep_lease=True)
-    assert any_level.cas("a", "1", "2", T, keep_lease=True)
-    assert any_level.cas("b", None, "1", T, keep_lease=True)
-    assert [(item.value, item.lease) for item in any_level.range(timeout=T).items] == [(b"2", lease), (b"1", 0)]
+    assert not cluster.cas("a", "other", "2", T, keep_lease=True)
+    assert not cluster.cas("0", "1", "2", T, keep_lease=True)
+    assert cluster.cas("a", "1", "2", T, keep_lease=True)
+    assert cluster.cas("b", None, "1", T, keep_lease=True)
+    assert [(item.value, item.lease) for item in cluster.range(timeout=T).items] == [(b"2", lease), (b"1", 0)]
 
-    assert any_level.cas("a", "2", "3", T)
-    assert any_level.range(timeout=T).items[0].lease == 0
+    assert cluster.cas("a", "2", "3", T)
+    assert cluster.range(timeout=T).items[0].lease == 0
 
 
-def test_delete_prefix_deletes_more_keys_than_fit_into_one_entry(any_level):
-    put_many(any_level, ["a", "a0", *(f"a/{number}" for number in range(1100))])
+def test_delete_prefix_deletes_more_keys_than_fit_into_one_entry(cluster):
+    put_many(cluster, ["a", "a0", *(f"a/{number}" for number in range(1100))])
 
-    assert any_level.delete_prefix("a/", T) == 1100
-    assert any_level.delete_prefix("a/", T) == 0
+    assert cluster.delete_prefix("a/", T) == 1100
+    assert cluster.delete_prefix("a/", T) == 0
     with pytest.raises(OutOfBounds, match="allow_empty=True"):
-        any_level.delete_prefix("", T)
-    assert keys_of(any_level) == [b"a", b"a0"]
-    assert any_level.delete_prefix("", T, allow_empty=True) == 2
+        cluster.delete_prefix("", T)
+    assert keys_of(cluster) == [b"a", b"a0"]
+    assert cluster.delete_prefix("", T, allow_empty=True) == 2
 
 
 def test_prefix_of_the_wrong_type_is_reported_as_the_prefix(cluster):
@@ -192,28 +178,28 @@ def test_prefix_of_the_wrong_type_is_reported_as_the_prefix(cluster):
 
 def test_delete_prefix_that_fails_halfway_does_not_claim_to_have_had_no_effect(cluster, monkeypatch):
     put_many(cluster, [f"a/{number}" for number in range(1001)])
-    delete_batch = operations._delete_batch
+    send = AsyncKeyValueCalls._command
 
-    async def only_the_first(calls, start, end, timeout):
-        if start != b"a/":
+    async def only_the_first(calls, command, timeout):
+        if b"a/999" in command:  # the last key, at which the second batch starts
             raise Unavailable("no leader", timeout, {})
-        return await delete_batch(calls, start, end, timeout)
+        return await send(calls, command, timeout)
 
-    monkeypatch.setattr(operations, "_delete_batch", only_the_first)
+    monkeypatch.setattr(AsyncKeyValueCalls, "_command", only_the_first)
     with pytest.raises(OutcomeUnknown, match="1000 keys were deleted"):
         cluster.delete_prefix("a/", T)
 
 
-def test_remaining_time_of_a_lease_decreases_on_an_idle_cluster(any_level):
-    lease = any_level.grant(3600, T)
-    any_level.sleep(1)
+def test_remaining_time_of_a_lease_decreases_on_an_idle_cluster(cluster):
+    lease = cluster.grant(3600, T)
+    cluster.sleep(1)
 
-    info = any_level.lease_info(lease, T)
+    info = cluster.lease_info(lease, T)
 
     assert (info.id, info.ttl, info.keys) == (lease.id, 3600, [])
     assert 3000 < info.remaining < 3599.5
     with pytest.raises(LeaseExpired):
-        any_level.lease_info(lease.id + 1, T)
+        cluster.lease_info(lease.id + 1, T)
 
 
 def test_leases_and_their_keys_are_listed_across_pages(cluster, monkeypatch):
@@ -269,28 +255,6 @@ def test_quota_that_is_set_at_once_is_not_replaced_by_the_default():
 def test_invalid_quota_is_rejected(cluster, quota):
     with pytest.raises(OutOfBounds, match="a positive number of bytes"):
         cluster.cluster.set_quota(quota, T)
-
-
-def test_quota_below_level_5_names_the_remedy():
-    with at_level(4) as cluster:
-        cluster.put("a", "1", timeout=T)
-        with pytest.raises(CommandRefused, match=r"needs feature level 5; run version 0\.2"):
-            cluster.cluster.set_quota(1000, 5)
-
-
-def test_quota_below_level_5_is_not_retried_after_a_pause_that_used_up_the_timeout():
-    async def refuse(command, timeout):
-        attempts.append(timeout)
-        raise CommandRefused(KeyValue().apply(command).problem)
-
-    async def oversleep(seconds):
-        gevent.sleep(1.1)
-
-    attempts = []
-    calls = SimpleNamespace(_command=refuse, loop=SimpleNamespace(sleep=oversleep))
-    with pytest.raises(CommandRefused, match="needs feature level 5"):
-        run(operations.set_quota(calls, 1000, 1.1))
-    assert len(attempts) == 1
 
 
 def test_cluster_without_a_typed_machine_refuses_a_machine_quota():

@@ -63,20 +63,6 @@ def test_unconfirmed_write_has_an_unknown_outcome_and_is_applied_at_most_once(tm
         assert revision() - before <= 1
 
 
-def test_cluster_at_the_feature_level_of_the_last_release(tmp_path):
-    with (
-        one_member(tmp_path, "--feature-level", "4") as member,
-        served(member.client_address) as url,
-        connect(url) as http,
-    ):
-        assert http.put("/v1/kv/k?ttl=3600", content="v").status_code == 204
-        deletion = http.delete("/v1/kv?prefix=k")
-
-        assert problem(deletion) == (409, "refused", "none")
-        assert "upgrade all members" in deletion.json()["detail"]
-        assert "quorate-lease" in http.get("/v1/kv/k").headers
-
-
 def test_unexpected_exception_is_an_unknown_outcome_and_its_text_stays_private(gateway, monkeypatch):
     monkeypatch.setattr(AsyncClient, "txn", lambda self: {}["secret"])
 

@@ -9,7 +9,6 @@ from quorate import Client
 from quorate.client.numbered import SessionId
 from tests.gateway.served import Gateway, T, connect, one_member, problem, served
 from tests.support.daemons import Daemon, free_ports, quorate
-from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("G2")
 
@@ -266,24 +265,6 @@ def test_acquiring_a_lock_rejects_the_headers(http, session, name):
 
     assert problem(response) == (422, "cannot-be-numbered", "none")
     assert http.get(f"/v1/locks/{name}").status_code == 404
-
-
-def test_fallback_that_takes_several_commands_rejects_the_headers(tmp_path):
-    with one_member(tmp_path, "--feature-level", 4) as daemon, gateway_to(daemon.client_address) as http:
-        session = open_session(http)
-
-        assert problem(put(http, "key?ttl=600", numbers(session, 1))) == (422, "cannot-be-numbered", "none")
-        assert http.get("/v1/kv/key").status_code == 404
-        assert put(http, "key", numbers(session, 2)).status_code == 204
-
-        increment = "POST", "/v1/incr/count", {"amount": 1}
-        assert problem(send(http, increment, numbers(session, 3))) == (422, "cannot-be-numbered", "none")
-        assert send(http, increment, {}).json() == {"value": 1}
-
-
-def test_no_session_is_opened_at_feature_level_1(tmp_path):
-    with one_member(tmp_path, "--feature-level", 1) as daemon, gateway_to(daemon.client_address, timeout=0.2) as http:
-        until(lambda: "feature level is below 2" in http.post("/v1/sessions").json()["detail"], "the member refuses")
 
 
 def test_restored_cluster_does_not_continue_a_session(member, http, session, name, tmp_path):

@@ -2,9 +2,8 @@
 
 import pytest
 
-from quorate import Config, InvalidConfig, KeyValue, LocalCluster, ProposalRefused, restore
+from quorate import Config, InvalidConfig, KeyValue, LocalCluster, restore
 from quorate.actors.machine import with_sessions
-from quorate.client.store import operations
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines import revocations, sections
 from quorate.raft.machines.revocations import LIST, REINSTATE, REVOKE, Revocations, token_command
@@ -94,11 +93,6 @@ def test_revocations_survive_a_restart_and_a_restore(tmp_path, machine):
             assert cluster.cluster.revoked_tokens(T) == ["ann", "eve", "web"]
 
 
-def test_revoking_below_level_5_or_with_an_invalid_name_says_what_to_do(monkeypatch):
-    monkeypatch.setattr(operations, "LEVEL_PAUSE_S", T)  # give up after one attempt
-    with LocalCluster(1, config=Config(election_timeout_ms=100, heartbeat_interval_ms=20, feature_level=4)) as cluster:
-        cluster.put("k", "v", timeout=T)
-        with pytest.raises(ProposalRefused, match="needs feature level 5"):
-            cluster.cluster.revoke_token("web", T)
-        with pytest.raises(InvalidConfig, match=r"name is '\*\*\*'"):
-            cluster.cluster.revoke_token("quorate_token_" + "a" * 100, T)
+def test_invalid_name_is_refused_without_being_shown():
+    with LocalCluster(1) as cluster, pytest.raises(InvalidConfig, match=r"name is '\*\*\*'"):
+        cluster.cluster.revoke_token("quorate_token_" + "a" * 100, T)

@@ -14,7 +14,6 @@ from quorate import (
     MachineFailed,
     NotReadable,
     StoreFull,
-    Unavailable,
     backup_directory,
     command,
     query,
@@ -323,21 +322,6 @@ def test_a_machine_without_snapshots_or_queries_has_a_store_too(tmp_path):
             cluster.read("total", T)
 
 
-@pytest.mark.contract("C12", "M10")
-def test_store_calls_wait_for_the_feature_level():
-    with LocalCluster(1, machine=Flags, config=Config(**FAST, feature_level=4)) as cluster:
-        Flags.on(cluster).set("dark", True, timeout=T)
-        for call in (lambda: cluster.put("k", "v", timeout=0.3), lambda: cluster.get("k", 0.3)):
-            with pytest.raises(Unavailable, match=r"needs feature level 5.*at level 4.*without --feature-level"):
-                call()
-
-        cluster.stop("n1", T)
-        cluster.restart("n1", Config(**FAST))
-
-        assert cluster.get("k", T) is None
-        assert Flags.on(cluster).all(timeout=T) == {"dark": True}
-
-
 # Backups
 
 
@@ -395,7 +379,6 @@ def test_a_renamed_store_can_be_restored_without_its_class(tmp_path):
         name = "Renamed"
 
     with LocalCluster(1, machine=Renamed) as cluster:
-        cluster.cluster.set_quota(None, T)  # waits for feature level 5
         cluster.put("k", "v", timeout=T)
         cluster.cluster.backup(tmp_path / "backup", T)
     restore(tmp_path / "backup", tmp_path / "new", {"n1": ""})

@@ -202,12 +202,6 @@ def test_write_that_is_committed_but_not_applied_in_time_says_so(start, monkeypa
     assert (leader.get("k", timeout=T), follower.get_stale("k", timeout=T).value) == (b"new", b"old")
 
 
-def test_members_serve_at_the_base_feature_level(tmp_path):
-    with running(create(tmp_path, 3, Tally, feature_level=1)[:2]) as members:
-        assert [member.calls.add(0, timeout=T) for member in members] == [1, 2]
-        assert [runtime_of(member).actor.feature_level for member in members] == [1, 1]
-
-
 def test_witness_forwards_reads_as_well_as_writes(start):
     *_, witness = start(3, Tally, witnesses=["n3"])
 

@@ -25,7 +25,7 @@ every_strategy = pytest.mark.parametrize("strategy", [FIXED, MOVING, SLIDING])
 
 @pytest.fixture
 def limiter(cluster, strategy):
-    cluster.cluster.set_eviction_budget(None)  # waits for the feature level
+    cluster.txn().commit()  # until the first command, each read would send one to start the count of revisions
     return STRATEGIES[strategy](Storage(client=cluster))
 
 

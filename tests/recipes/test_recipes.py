@@ -664,14 +664,3 @@ def test_barrier_confirms_its_parties_without_reading_the_users_keys_again(clust
         assert all(each.get(timeout=T) for each in [begin(step, party, T) for party in parties])
 
     assert set(read) == {b""}
-
-
-def test_barrier_counts_a_party_of_an_earlier_release(cluster):
-    barrier = Barrier(cluster, "b", 2)
-    entering = begin(barrier.enter, T)
-    in_line(cluster, "b", 1)
-
-    with cluster.grant(3600) as lease:
-        cluster.put("b/fedcba9876543210", "", lease=lease)
-        assert entering.get(timeout=T)
-    assert barrier.leave(T)

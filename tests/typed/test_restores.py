@@ -166,18 +166,6 @@ def test_arguments_and_results_keep_their_time_zone():
     assert (result.tzinfo, result.astimezone(UTC).hour) == (BERLIN, 7)
 
 
-def test_client_falls_back_to_the_utc_offset_below_level_5():
-    class Cluster:
-        machine = Calendar()
-
-        def propose(self, command, timeout):
-            return self.machine.apply(command)
-
-    Cluster.machine.__quorate__.use_level(4)
-
-    assert Calendar.on(Cluster()).tomorrow(datetime(2026, 3, 28, 9, tzinfo=BERLIN)).astimezone(UTC).hour == 8
-
-
 @pytest.mark.parametrize("key", ["Mars/Base", "../../etc/passwd", "Europe", "localtime", "zone.tab"])
 def test_unknown_time_zone_is_rejected(key):
     answer = Calendar().apply(b"01 tomorrow(moment)" + pack([["2026-01-01T00:00:00", 0, key]]))

@@ -78,10 +78,7 @@ class Process:
         self._is_over = False
         self._stopped = False
         self._last_restart = ""  # when and why, for the failure message
-        if for_store:
-            self.caller.loop.spawn(self._start_with_store)
-        else:
-            self._scheduler.after(rng.between(0, MAX_START_DELAY_US), self._resume)
+        self._scheduler.after(rng.between(0, MAX_START_DELAY_US), self._resume)
 
     @property
     def paused(self) -> bool:
@@ -119,10 +116,6 @@ class Process:
             clients.append(RealClient(f"{self.name}.store{len(clients) + 1}", self._cluster, None))
             clients[-1].paused = self._paused
         return clients[-1].calls
-
-    async def _start_with_store(self) -> None:
-        await self.caller.wait_for_store()
-        self._scheduler.next(self._resume)
 
     async def _await(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         try:

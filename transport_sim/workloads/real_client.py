@@ -17,7 +17,6 @@ from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.requester import Requester
 from quorate.actors.client.session_client import SessionClient, Started
-from quorate.actors.client.store_level import wait_for_store
 from quorate.actors.errors import ClusterClosed, ResultNotKept, Unavailable
 from quorate.actors.runtime.loop import Loop, Stop
 from quorate.client.dispatch import Dispatcher
@@ -89,7 +88,6 @@ class RealClient(Ledger):
         self._reads: list[Deadline] = []  # of the reads in flight
         self._read_failed_us: int | None = None
         self._is_beside = cluster.setting.application.has_side_store
-        self._is_enabled = not self._is_beside
         self._links = links = Links(cluster, rng.fork(" link"), harsh=harsh)
         self._requester = Requester(lambda: links.members, links.submit, cluster.leadership)
         fast_path = links.send_to_leader if harsh or rng.happens(FAST_PATH) else None
@@ -152,14 +150,6 @@ class RealClient(Ledger):
 
     def deadline(self, timeout_s: float | None) -> Deadline:
         return Deadline(NO_TIMEOUT_S if timeout_s is None else timeout_s, None, self.loop.now_s)
-
-    async def wait_for_store(self) -> None:
-        """Wait until the cluster has enabled the store, however long that takes."""
-        while not self._is_enabled:
-            while not self._rng.acts("read"):  # shrinking leaves it out
-                await self.loop.sleep(1.0)
-            with suppress(Unavailable):
-                await self._route(StoreBytes(), self.deadline(1.0))
 
     def close_session(self) -> None:
         """Close the session, even with commands in flight."""
@@ -264,13 +254,13 @@ class RealClient(Ledger):
 
     async def propose(self, command: bytes, deadline: Deadline, session: bool) -> Any:
         """Apply a command exactly once, and return its result."""
-        command = await self._route(command, deadline)
+        command = self._route(command)
         self._announce(command)
         return await self._apply(self.new_command(command), deadline, True, True)
 
     async def read(self, query: bytes, deadline: Deadline, consistency: str, node: str | None) -> Any:
         """Serve a read at the given consistency."""
-        query = await self._route(query, deadline)
+        query = self._route(query)
         self._announce(query)
         self._reads.append(deadline)
         try:
@@ -285,15 +275,11 @@ class RealClient(Ledger):
         raise UsageError(ONLY_STORE)
 
     async def store_waiter(self, deadline: Deadline) -> Waiter:
-        await self._route(StoreBytes(), deadline)
         return self._waiting.new_waiter()
 
-    async def _route(self, request: bytes, deadline: Deadline) -> bytes:
+    def _route(self, request: bytes) -> bytes:
         if type(request) is not StoreBytes:
             raise UsageError(ONLY_STORE)
-        if not self._is_enabled:
-            await wait_for_store(self._requester, deadline)
-            self._is_enabled = True
         return bytes(request)
 
     def _marked(self, request: bytes) -> bytes:

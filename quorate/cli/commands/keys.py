@@ -22,7 +22,7 @@ from quorate.transport_zmq.security.keys import KeyPair, is_key, is_key_file
 from .settings_options import refuse
 
 FILE = PathType(dir_okay=False)
-AGAIN = "Copy the list to all hosts. Members reload it by themselves; on release 0.1, use kill -HUP."
+AGAIN = "Copy the list to all hosts. Members reload it by themselves."
 
 
 @click.group("keys")

@@ -135,7 +135,7 @@ def _ask_for_description(client: Client, timeout: float) -> bytes:
 def _typed_state(saved: bytes, answer: bytes) -> dict[str, Any]:
     try:
         description = next(unpacker([answer]), None)
-    except ValueError:  # a member that runs 0.1 has rejected the query
+    except ValueError:  # the answer is not that of a typed machine
         description = None
     if not isinstance(description, dict) or description.get("format") != FORMAT:
         raise UnreadableState(f"the types of the machine's fields are unknown; {_REMEDY}")

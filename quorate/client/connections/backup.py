@@ -10,28 +10,27 @@ from quorate.actors.client.requester import Requester
 from quorate.actors.errors import NodeStopped, Unavailable
 from quorate.actors.runtime.loop import Loop
 from quorate.actors.storage.backup_file import BackupFile, BackupWriter, StreamWriter, backup_writer
-from quorate.client.links import Links
 from quorate.raft.errors import ReadFailed
 from quorate.raft.membership import Configuration
 from quorate.raft.snapshot import Snapshot
-from quorate.transport_zmq.errors import BackupCutOff, NotUnderstood, PortOverloaded
+from quorate.transport_zmq.errors import BackupCutOff, PortOverloaded
 
 from .node import NodeConnection, ReadPiece, Reply, TakeCopy
 
 
 async def back_up(
-    file: Path | BinaryIO, deadline: Deadline, requester: Requester, links: Links, loop: Loop, force: bool
+    file: Path | BinaryIO, deadline: Deadline, requester: Requester, loop: Loop, force: bool
 ) -> BackupFile:
     """Download a snapshot into `file`, verifying its fingerprint."""
-    node, snapshot = await _take_copy(deadline, requester, links)
+    node, snapshot = await _take_copy(deadline, requester)
     with backup_writer(file, snapshot, force=force) as writer:
         await _download(node, writer, loop)
         return await loop.in_thread(writer.finish)
 
 
-async def _take_copy(deadline: Deadline, requester: Requester, links: Links) -> tuple[NodeConnection, Snapshot]:
+async def _take_copy(deadline: Deadline, requester: Requester) -> tuple[NodeConnection, Snapshot]:
     """Have an up-to-date member copy its state; return the connection to it, and the copy's metadata."""
-    request = _BackupRequest(links)
+    request = _BackupRequest()
     try:
         # The leader is the busiest member, so it is asked last.
         node, (_, index, term, stamp_ms, configuration) = await requester.read(request, deadline, leader_last=True)
@@ -66,20 +65,15 @@ async def _download(node: NodeConnection, writer: BackupWriter | StreamWriter, l
 class _BackupRequest:
     """Builds the backup request. A refusal becomes a retryable `ReadFailed` if another member might accept."""
 
-    def __init__(self, links: Links) -> None:
+    def __init__(self) -> None:
         self.found_busy_member = False
-        self._links = links
-        self._older: set[str] = set()  # refusals from members that run an older version
 
     def __call__(self, reply: Reply) -> TakeCopy:
         request: TakeCopy = TakeCopy(lambda error, result: reply(self._classify(error), (request.connection, result)))
         return request
 
     def _classify(self, error: Exception | None) -> Exception | None:
-        if isinstance(error, NotUnderstood):
-            self._older.add(str(error))
-            others_may_help = len(self._older) < len(self._links.members())
-        else:
-            others_may_help = isinstance(error, PortOverloaded)
-            self.found_busy_member |= others_may_help
-        return ReadFailed.received(str(error), {}) if others_may_help else error
+        if not isinstance(error, PortOverloaded):
+            return error
+        self.found_busy_member = True
+        return ReadFailed.received(str(error), {})

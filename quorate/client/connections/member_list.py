@@ -45,10 +45,8 @@ class MemberList(NamedTuple):
         """
         if cluster != self.cluster:
             return MemberList(cluster, 0, {}).merge(cluster, report) if cluster else self
-        if report.members:
-            is_newest = report.commit_index >= self.commit_index
-        else:  # a 0.1 member reports only addresses, which are current if it follows a leader
-            is_newest = report.leader is not None or not self.contacts
+        # The addresses from a node without a configuration are only better than nothing.
+        is_newest = report.commit_index >= self.commit_index if report.members else not self.contacts
         ids = (report.members or report.addresses) if is_newest else self.contacts
         leader = [] if report.leader is None else [report.leader]
         contacts = {}

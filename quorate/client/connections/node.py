@@ -25,9 +25,9 @@ from quorate.raft.driver.requests import (
     TransferLeadership,
 )
 from quorate.raft.errors import EntryTooLarge, OutcomeUnknown, RaftError, ReadFailed
-from quorate.raft.features import BASE_LEVEL
+from quorate.raft.features import BASE_LEVEL, MIN_LEVEL
 from quorate.raft.machines import result_codec
-from quorate.raft.machines.session_commands import CLOSING_LEVEL, plain
+from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.side_store import encode_query
 from quorate.transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
 from quorate.transport_zmq.refusal import Refusal
@@ -94,15 +94,15 @@ class About:
         leader: the id of the leader, as far as it knows, or None.
         addresses: the client addresses of members, by id, as far as it knows.
         keys: the public keys that each member may have, by id; empty without CURVE.
-        feature_level: the feature level of the cluster, as far as it knows. Old nodes do not report it, and count as
-            level 1.
+        feature_level: the feature level of the cluster, as far as it knows. After a start without a snapshot, it is
+            1 until the node has applied its log again.
         traces: whether the node wants each command's trace context.
         machine_name: the name that all versions of its state machine share; empty if there is none.
-        members: the ids in its configuration; empty if it has none, or runs 0.1.
+        members: the ids in its configuration; empty if it has none.
         commit_index: its commit index, which shows how recent `members` is.
-        is_store: whether its state machine is the key-value store; None if it runs 0.1.
+        is_store: whether its state machine is the key-value store.
         shared_keys: the members' public key under each secret that the node accepts; empty without a shared secret.
-        is_typed: whether its state machine is a typed machine, which can describe itself; None if it runs 0.1.
+        is_typed: whether its state machine is a typed machine, which can describe itself.
         may_be_store: whether it has applied too little to know if the cluster has added its typed machine.
     """
 
@@ -119,9 +119,9 @@ class About:
     machine_name: str = ""
     members: Sequence[str] = ()
     commit_index: int = 0
-    is_store: bool | None = None
+    is_store: bool = False
     shared_keys: Sequence[str] = ()
-    is_typed: bool | None = None
+    is_typed: bool = False
     may_be_store: bool = False
 
     @classmethod
@@ -279,13 +279,15 @@ class NodeConnection:
         """
         if isinstance(message, StopWaiting):
             self._stop_waiting(message)
-        elif self._can_be_asked:
+        elif not self._can_be_asked:
+            message.reply(NotConnected(self.name, self.problem or "it has not joined the cluster"), None)
+        elif self._is_too_early(message):
+            message.reply(NotConnected(self.name, f"it has not reached feature level {MIN_LEVEL}"), None)
+        else:
             if isinstance(message, TakeCopy):
                 message.connection = self
             self._request([message])
             self._flush_later()
-        else:
-            message.reply(NotConnected(self.name, self.problem or "it has not joined the cluster"), None)
 
     def start(self, messages: Sequence[Any]) -> bool:
         """Send messages if the node is ready, and return True; otherwise do nothing, and return False.
@@ -296,7 +298,7 @@ class NodeConnection:
             messages: one or more `raft.driver.requests` messages: either commands in a session, or reads of the same
                 consistency.
         """
-        if not self._can_be_asked:
+        if not self._can_be_asked or self._is_too_early(messages[0]):
             return False
         self._request(messages)
         if len(messages) > 1 or (self._is_alone and len(self._pending) == 1):
@@ -333,8 +335,8 @@ class NodeConnection:
             self._channel.reconsider()
 
     def leave(self, session: int) -> None:
-        """Tell the node that a session has ended, if its version supports that. Only `close` may follow."""
-        if self.about is not None and self.about.feature_level >= CLOSING_LEVEL:
+        """Tell the node that a session has ended. Only `close` may follow."""
+        if self.about is not None:
             self._add([self._pack(LEAVE, ANSWER_S, session)])
             self._send_pieces()
             self._linger_ms = LINGER_MS
@@ -354,6 +356,20 @@ class NodeConnection:
     @property
     def _can_be_asked(self) -> bool:
         return self.about is not None and self.is_trusted and not (self._avoid_until_s and self.problem is not None)
+
+    def _is_too_early(self, message: Any) -> bool:
+        """Whether this is a command for a leader that has yet to raise the feature level.
+
+        A leader of release 0.4 stops holding commands back if a member fails right after the bootstrap. It would apply
+        them by the rules of level 1, which lack most of the store's operations.
+        """
+        about = self.about
+        if about is None or about.feature_level >= MIN_LEVEL or not isinstance(message, Propose):
+            return False
+        if about.leader == about.member:
+            return True  # the caller's search for a leader keeps `about` current
+        self.greet(is_routine=True)  # it may have been elected since; a new session's first command will know
+        return False
 
     def _request(self, messages: Sequence[Any]) -> None:
         """Send messages, which must all be of one kind."""
@@ -382,7 +398,6 @@ class NodeConnection:
         rows = zip(repeat(kind), numbers, repeat(int(wanted_s * 1000)), arguments)
         pieces = list(map(self._packer.pack, rows))
         if kind == PROPOSE and (context := current()) is not None and self.about is not None and self.about.traces:
-            # Use a fresh request id: an older node rejects this request kind, and nothing waits for that response.
             pieces[0] = self._pack(CONTEXT, 0.001, context.encode()) + pieces[0]
         self._add(pieces)
 

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.requester import LeaderTracker, Requester
-from quorate.actors.client.store_level import began_as_store, wait_for_store
 from quorate.actors.errors import UnknownNode
-from quorate.actors.machine import declared_name, is_store
+from quorate.actors.machine import declared_name
 from quorate.actors.runtime.loop import Loop, PendingResult, TimedOut
 from quorate.actors.runtime.native_threads import MAX_WAIT_S
 from quorate.client.links import DaemonRequest, EndpointAnswer, Links, Recipient
+from quorate.raft.driver.requests import LINEARIZABLE, Read
 from quorate.raft.errors import RaftError
+from quorate.raft.machines import kv_commands
 from quorate.raft.machines.capabilities import Capabilities
-from quorate.raft.machines.kv import KeyValue
-from quorate.raft.machines.session_commands import STORE_LEVEL
+from quorate.raft.machines.kv import DONE, KeyValue, Result
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.side_store import encode_query
-from quorate.transport_zmq.errors import NotAnswerable, WrongMachine
+from quorate.transport_zmq.errors import WrongMachine
 from quorate.transport_zmq.wire.client_codec import DUMP, LOG_LEVEL, STATUS
 from quorate.transport_zmq.wire.rows import BATCH_ITEMS
 
@@ -85,13 +86,10 @@ class RemoteLinks(Links, LeaderTracker):
 
     async def find_store(self, requester: Requester, deadline: Deadline) -> Recipient:
         about = await self.about(deadline)
-        if not self._runs_store(about) and about.feature_level < STORE_LEVEL:
-            await wait_for_store(requester, deadline, (NotAnswerable,))
-            about = await self.about(deadline)  # the member may have been upgraded meanwhile
         decode = (self._machine if isinstance(self._machine, KeyValue) else KeyValue()).decode_result
         if about.may_be_store:
-            return Recipient(decode, decode, await began_as_store(requester, deadline))
-        return Recipient(decode, decode, self._runs_store(about))
+            return Recipient(decode, decode, await _began_as_store(requester, deadline))
+        return Recipient(decode, decode, about.is_store)
 
     async def session_limits(self, deadline: Deadline) -> SessionLimits:
         about = await self.about(deadline)
@@ -129,7 +127,7 @@ class RemoteLinks(Links, LeaderTracker):
         try:
             deadline = Deadline(deadline.timeout_s)  # the wait for earlier backups does not count
             await self.about(deadline)
-            return await back_up(file, deadline, requester, self, self.loop, force)
+            return await back_up(file, deadline, requester, self.loop, force)
         finally:
             self._backup_lock.release()
 
@@ -157,14 +155,12 @@ class RemoteLinks(Links, LeaderTracker):
         connection.ask_local(kind, argument, future.answer)
         return future
 
-    def _runs_store(self, about: About) -> bool:
-        """Whether a member's state machine is the store. Release 0.1 does not say, so its names decide."""
-        if about.is_store is not None:
-            return about.is_store
-        if self._machine is not None and self._runs_own_machine(about):
-            return is_store(self._machine)
-        return KeyValue.name in (about.machine_name, about.machine)
-
     def _runs_own_machine(self, about: About) -> bool:
         same_name = bool(about.machine_name) and about.machine_name == declared_name(self._machine)
         return same_name or about.machine == type(self._machine).__name__
+
+
+async def _began_as_store(requester: Requester, deadline: Deadline) -> bool:
+    """Whether the store answers a query that is addressed to the state machine. A typed machine just rejects it."""
+    answer: bytes = await requester.read(partial(Read, kv_commands.usage(), LINEARIZABLE), deadline)
+    return answer.startswith(KeyValue().encode_result(Result(DONE)))

@@ -76,7 +76,6 @@ class KeyValueCalls:
             OutOfBounds: the key, value or ttl is invalid, or both `lease` and `ttl` were given. Nothing was sent.
             LeaseExpired: the lease has expired or never existed. Nothing was stored.
             StoreFull: the store would grow beyond its quota. Nothing was stored.
-            TooManyLeases: only below feature level 5, where `ttl` needs a `grant`. Nothing was stored.
         """
         run(self._async.put(key, value, timeout=timeout, lease=lease, ttl=ttl))
 
@@ -122,8 +121,7 @@ class KeyValueCalls:
         """Delete all keys that start with `prefix`, and return how many there were.
 
         Up to 1000 keys are deleted atomically. More are deleted in key order, in batches of 1000, so a call that fails
-        may have deleted some of them; it is safe to repeat. Below feature level 5, keys are read and then deleted, 128
-        at a time.
+        may have deleted some of them; it is safe to repeat.
 
         Args:
             timeout: for each batch, in seconds.
@@ -264,7 +262,6 @@ class KeyValueCalls:
 
         Raises:
             Unavailable: no member served the read in time.
-            CommandRefused: the member runs version 0.1.
         """
         return run(self._async.usage(timeout))
 
@@ -327,7 +324,6 @@ class KeyValueCalls:
         Raises:
             LeaseExpired: the lease has expired or never existed.
             Unavailable: the cluster did not respond in time.
-            CommandRefused: the member runs version 0.1.
         """
         return run(self._async.lease_info(lease, timeout))
 
@@ -360,7 +356,7 @@ class KeyValueCalls:
             prefix: watch all keys that start with this; it may be empty.
             from_revision: replay changes from this revision on, 1 or more. By default the watch starts now.
             timeout: limits setting up the watch, not the watch itself.
-            previous: fill in `Event.previous`. Needs feature level 5.
+            previous: fill in `Event.previous`.
 
         Raises:
             OutOfBounds: both or neither of `key` and `prefix` were given, or an argument is invalid.

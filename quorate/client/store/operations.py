@@ -1,4 +1,4 @@
-"""The key-value calls that take several requests, or depend on the cluster's feature level. See `calls` for docs."""
+"""The key-value calls that take several requests. See `calls` for docs."""
 
 from __future__ import annotations
 
@@ -7,19 +7,17 @@ from typing import Any, TypeVar
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import CommandRefused, LeaseExpired, TookEffect
+from quorate.actors.errors import LeaseExpired, TookEffect
 from quorate.client.dispatch import DispatchedWaiter
 from quorate.raft.errors import NoEffect, OutcomeUnknown, ProposalRefused
-from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_quota, kv_ranges, kv_transactions
+from quorate.raft.machines import kv_commands, kv_history, kv_leases, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import NO_LEASE
-from quorate.raft.machines.kv_commands import CACHE_LEVEL, COUNTING_LEVEL, DELETE_RANGE, SET_QUOTA, OutOfBounds
+from quorate.raft.machines.kv_commands import OutOfBounds
 
 from .protocols import Store
-from .results import in_doubt_without_result, is_unsupported
+from .results import in_doubt_without_result
 from .types import BaseLease, Item, LeaseInfo, Page, StoreUsage, lease_id
 from .watches import BaseWatch, RestoreDetector
-
-LEVEL_PAUSE_S = 0.25  # between attempts to set the quota while the feature level is too low
 
 _NO_OP = kv_transactions.encode([], [], [])
 
@@ -69,37 +67,17 @@ async def delete_prefix(calls: Store, prefix: bytes, allow_empty: bool, timeout:
         raise OutOfBounds("prefix", "empty", "at least 1 byte; to delete every key, pass allow_empty=True")
     start: bytes | None = prefix
     end = kv_ranges.after_prefix(prefix)
-    delete_batch = _delete_batch
     total = 0
     while start is not None:
         try:
             with in_doubt_without_result():
-                count, start = await delete_batch(calls, start, end, timeout)
+                count, start = (await calls._command(kv_ranges.delete_between(start, end), timeout)).value
         except NoEffect as error:
-            if isinstance(error, CommandRefused) and is_unsupported(error, DELETE_RANGE):
-                delete_batch = _read_and_delete_batch
-                continue
             if not total:
                 raise
             raise OutcomeUnknown(f"{total} keys were deleted, and then the next batch failed ({error})") from error
         total += count
     return total
-
-
-async def _delete_batch(calls: Store, start: bytes, end: bytes | None, timeout: float) -> tuple[int, bytes | None]:
-    count, next_key = (await calls._command(kv_ranges.delete_between(start, end), timeout)).value
-    return count, next_key
-
-
-async def _read_and_delete_batch(
-    calls: Store, start: bytes, end: bytes | None, timeout: float
-) -> tuple[int, bytes | None]:
-    deadline = Deadline(timeout)
-    page = await calls.range(start, end, limit=kv_transactions.MAX_PARTS, timeout=timeout)
-    deletion = calls.txn()
-    for item in page.items:
-        deletion.delete(item.key)
-    return (await deletion.commit(deadline.left_s)).results.count(True), page.next_key
 
 
 async def watch(
@@ -134,11 +112,8 @@ async def watch(
 
 async def usage(calls: Store, timeout: float) -> StoreUsage:
     """Return the size of the store and its quota."""
-    deadline = Deadline(timeout)
-    with suppress(CommandRefused):  # by a release without eviction
-        result = await calls._query(kv_commands.FULL_USAGE, timeout)
-        return StoreUsage(*result.value)
-    return StoreUsage(*await _new_query(calls, kv_commands.usage(), "report its usage", deadline.left_s))
+    result = await calls._query(kv_commands.FULL_USAGE, timeout)
+    return StoreUsage(*result.value)
 
 
 async def renew(calls: Store, lease: int, timeout: float) -> float:
@@ -186,45 +161,5 @@ async def lease_page(calls: Store, timeout: float, first: int, last: int) -> _Le
 
 
 async def _read_leases(calls: Store, query: bytes, timeout: float) -> _LeasePage:
-    listed, resume = await _new_query(calls, query, "list leases", timeout)
+    listed, resume = (await calls._query(query, timeout)).value
     return [LeaseInfo(id, ttl_ms / 1000, left_ms / 1000, list(keys)) for id, ttl_ms, left_ms, keys in listed], resume
-
-
-async def _new_query(calls: Store, query: bytes, purpose: str, timeout: float) -> Any:
-    """Return the answer to a query that members of release 0.1 do not have."""
-    try:
-        return (await calls._query(query, timeout)).value
-    except CommandRefused as error:
-        if is_unsupported(error, query[0]):
-            raise CommandRefused(f"a member that runs version 0.1 cannot {purpose}; upgrade all members") from None
-        raise
-
-
-async def set_quota(calls: Store, quota: int | None, timeout: float) -> None:
-    """Set the quota."""
-    too_low = (
-        f"a quota needs feature level {COUNTING_LEVEL}; run version 0.2 or later on all members, without "
-        "--feature-level"
-    )
-    await _set_limit(calls, kv_quota.set_quota(quota), too_low, timeout)
-
-
-async def set_eviction_budget(calls: Store, budget: int | None, timeout: float) -> None:
-    """Set the budget of the evictable keys."""
-    too_low = f"eviction needs feature level {CACHE_LEVEL}; upgrade all members, and run none with --feature-level"
-    await _set_limit(calls, kv_quota.set_budget(budget), too_low, timeout)
-
-
-async def _set_limit(calls: Store, command: bytes, too_low: str, timeout: float) -> None:
-    """Repeat a command while the feature level is too low, as it is for a moment after a start or an upgrade."""
-    deadline = Deadline(timeout)
-    while True:
-        try:
-            await calls._command(command, deadline.left_s)
-            return
-        except CommandRefused as error:
-            if not is_unsupported(error, SET_QUOTA) and kv_quota.BAD_FLAG not in str(error):
-                raise
-        await calls.loop.sleep(min(LEVEL_PAUSE_S, deadline.left_s))
-        if deadline.left_s < 3 * LEVEL_PAUSE_S:  # leave the last attempt time to finish
-            raise CommandRefused(too_low)

@@ -30,11 +30,6 @@ def in_doubt_without_result() -> Iterator[None]:
         raise OutcomeUnknown("a step of the call was committed, but its result did not arrive") from error
 
 
-def is_unsupported(error: CommandRefused, operation: int) -> bool:
-    """Whether the store refused an operation because its release or its feature level does not have it."""
-    return f" no operation {operation};" in str(error)
-
-
 def granted(result: Result) -> int:
     """Return the id of the lease in the result of a grant, or raise `TooManyLeases`."""
     if result.outcome == CROWDED:

@@ -7,15 +7,14 @@ from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
 
 from quorate.actors.arguments import as_bytes
-from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import CommandRefused, LeaseExpired
+from quorate.actors.errors import LeaseExpired
 from quorate.actors.runtime.loop import run
-from quorate.raft.machines import kv_leases, kv_transactions
+from quorate.raft.machines import kv_transactions
 from quorate.raft.machines.kv import NO_LEASE, Result
 from quorate.raft.machines.kv_commands import DELETE, GET, PUT, PUT_WITH_TTL, OutOfBounds
 from quorate.raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VALUE
 
-from .results import granted, is_unsupported, ttl_in_ms
+from .results import ttl_in_ms
 from .types import BaseLease, Item, lease_id
 
 T = TypeVar("T", bound="BaseTransaction")
@@ -111,39 +110,15 @@ class BaseTransaction:
 
     async def _results(self, timeout: float) -> tuple[bool, int, list[Any]]:
         """Commit the transaction, and return the value of its result as `KeyValue.apply` describes it."""
-        command = self.encode()
-        deadline = Deadline(timeout)
-        try:
-            return _value_of(await self._send(command, timeout))
-        except CommandRefused as error:
-            if not is_unsupported(error, PUT_WITH_TTL):
-                raise
-        # Below feature level 5, each TTL needs a lease of its own, which outlives the key.
-        then = [await self._with_lease(operation, deadline) for operation in self._then]
-        otherwise = [await self._with_lease(operation, deadline) for operation in self._otherwise]
-        command = kv_transactions.encode(self._conditions, then, otherwise)
-        succeeded, revision, results = _value_of(await self._send(command, deadline.left_s))
-        for at, (operation, _, _, lease) in enumerate(then if succeeded else otherwise):
-            if operation == PUT:
-                results[at] = [results[at], lease]
-        return succeeded, revision, results
-
-    async def _with_lease(self, operation: kv_transactions.Operation, deadline: Deadline) -> kv_transactions.Operation:
-        kind, key, value, ttl_ms = operation
-        if kind != PUT_WITH_TTL:
-            return operation
-        return PUT, key, value, granted(await self._send(kv_leases.grant(ttl_ms), deadline.left_s))
+        result = await self._send(self.encode(), timeout)
+        if result.outcome == NO_LEASE:
+            raise LeaseExpired(result.value)
+        value: tuple[bool, int, list[Any]] = result.value
+        return value
 
     def _if(self, kind: int, key: bytes | str, operand: Any = None) -> Self:
         self._conditions.append((kind, as_bytes("key", key), operand))
         return self
-
-
-def _value_of(result: Result) -> tuple[bool, int, list[Any]]:
-    if result.outcome == NO_LEASE:
-        raise LeaseExpired(result.value)
-    value: tuple[bool, int, list[Any]] = result.value
-    return value
 
 
 def _public(result: Any) -> Any:

@@ -26,8 +26,7 @@ class Event:
         previous: the value before the change; None if the key was absent, or the watch was created without
             `previous=True`. A mirror always sets it.
         last: whether this is the watch's last event from one atomic step: a single write, a transaction, a batch, a
-            prefix deletion or the end of a lease. None if that is unknown, because the cluster was below feature level
-            5.
+            prefix deletion or the end of a lease. None if that is unknown, because release 0.1 made the change.
 
     Events compare equal if their revisions, keys and values do.
     """
@@ -113,7 +112,6 @@ class BaseWatch:
         self._is_prefix = is_prefix
         self._revision = revision
         self._detector = detector
-        self._previous = previous
         self._flags = kv_history.DETAILED | (kv_history.PREVIOUS if previous else 0)
         self._events: deque[Event] = deque()
 
@@ -127,30 +125,25 @@ class BaseWatch:
 
         Raises:
             Compacted: the store no longer has the changes since `revision`, or was restored from an older backup.
-            CommandRefused: the watch asked for previous values, but the cluster is below feature level 5.
+            CommandRefused: the watch asked for previous values of changes that release 0.1 made.
             NotWatchable: the members' state machine does not support watches.
             Overloaded, TooManyReads: every member has too many watches.
         """
         self._check()
         deadline = None if timeout is None else Deadline(timeout)
-        flags = self._flags
         while not self._events:
             if not self._detector.due_s:
                 await self._detector.check(self._revision, None if deadline is None else deadline.left_s)
-            query = kv_history.changes(self._key, self._is_prefix, self._revision, flags)
+            query = kv_history.changes(self._key, self._is_prefix, self._revision, self._flags)
             due_s = self._detector.due_s or RETRY_S
             left_s = due_s if deadline is None else min(deadline.left_s, due_s)
             result: Result | None = await self._waiter.answer(query, left_s)
-            if result is not None and result.outcome == INVALID:
-                if self._previous or not flags:
-                    raise CommandRefused(kv_history.NO_PREVIOUS if self._previous else str(result.problem))
-                flags = 0  # a member on release 0.1; the next query tries again, as it may reach another member
-                continue
-            flags = self._flags
             if result is None:
                 if self._waiter.closed or (deadline is not None and not deadline.left_s):
                     return None
                 continue
+            if result.outcome == INVALID:
+                raise CommandRefused(str(result.problem))
             self._detector.reached()
             if result.outcome == COMPACTED:
                 raise Compacted(self._revision, result.value)
