@@ -155,7 +155,6 @@ def test_unclaimed_tick_causes_one_warning(seed):
 
 
 def test_failed_request_costs_a_pause_but_no_attempt(seed):
-    """Each failure costs a pause, but no attempt."""
     with scheduling(seed) as (crons, program):
         for fates in ([refused, refused], [unanswered], [unanswered, refused]):
             crons.inject("progress", fates)
@@ -497,7 +496,6 @@ def test_cut_off_cancels_only_the_function(seed):
 
 
 def test_member_that_ends_without_a_stop_cancels_its_tick_at_once(seed):
-    """A member that is over without a stop, as after a failure, cancels its tick at once."""
     with scheduling(seed) as (crons, program):
         program.jobs.use_asyncio()
         call = crons.begin_tick(program)

@@ -209,7 +209,6 @@ def test_query_that_can_be_woken_is_checked_only_then(seed):
 @pytest.mark.contract("C6")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_timer_expires_on_time_with_one_entry(seed):
-    """The leader advances log time when a timer is due, with one entry."""
     with traced(seed) as drill:
         host = drill.leader.host
         delay_ms = drill.rng.between(PROMPT_MS, HEARTBEAT_MS)

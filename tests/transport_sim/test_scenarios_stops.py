@@ -30,7 +30,6 @@ FETCH_MS = 6 * TIMEOUT_MS
 @pytest.mark.contract("T5")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_snapshot_follows_each_spell_of_writes_unless_the_last_is_recent_or_the_disk_full(seed):
-    """Write in spells. A snapshot follows each, unless the last one is recent or the disk is full."""
     with Drill(seed, machine=Journal) as drill:
         drill.start()
         server = drill.leader

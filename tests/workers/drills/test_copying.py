@@ -117,7 +117,6 @@ def test_copy_works_off_a_backlog_without_starving_its_readers(seed):
 
 @pytest.mark.parametrize("machine", [First, Saved, Untyped])
 def test_owner_holds_entries_for_a_slow_copy_up_to_a_limit(seed, machine):
-    """Reads wait briefly for a slow copy. The owner holds entries for it, up to a limit."""
     with worker_stage(seed, "H9", machine=machine, config=COMPACTING) as stage:
         stage.change(copies, MESSAGE_BYTES=200, MAX_HELD_BYTES=28 * copies.ROW_BYTES)
         stage.change(attachment, MAX_QUEUED_BYTES=400)
@@ -167,7 +166,6 @@ def test_digest_reveals_a_copy_that_has_diverged_silently(seed):
 
 
 def test_class_that_is_not_comparable_may_diverge_without_a_warning(seed):
-    """A class that is not comparable causes no warning."""
     with worker_stage(seed, "H9", machine=Incomparable) as stage:
         (owner,) = stage.ready(stage.start())
         stage.copied(_reader(stage)).machine.inner.count += 1

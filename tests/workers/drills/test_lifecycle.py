@@ -224,7 +224,6 @@ def test_job_moves_only_after_it_has_ended_or_its_process_is_silent(seed):
 
 
 def test_local_reads_fail_at_once_until_a_restarted_member_has_caught_up(seed):
-    """Local reads fail at once in a member that has not caught up since it started."""
     with calm_service(seed) as (apps, site):
         for old in site.workers:
             old.kill()

@@ -117,7 +117,6 @@ def test_jobs_start_and_lose_their_tenure_without_delay(seed):
 
 
 def test_calls_pass_through_the_owner_whoever_leads(seed):
-    """Calls pass through the owner of a follower or a witness, whoever leads."""
     with worker_stage(seed, "H9", members=3, witnesses=["n3"]) as stage:
         stage.pairs()
         witness = stage.sites["n3"].workers
@@ -213,7 +212,6 @@ def test_all_processes_report_why_the_member_does_not_serve(seed):
 
 
 def test_leave_closes_the_member_in_all_processes(seed):
-    """Whichever process asks, the member closes in all at once."""
     with worker_stage(seed, "H10", members=3) as stage:
         (owner, worker), *followers = stage.pairs()
         for caller, pair in enumerate(followers):

@@ -47,7 +47,6 @@ def _poll(app, tick):
 
 
 def test_close_waits_for_a_tick_or_gives_it_back(seed):
-    """A close waits for a tick, and gives it back if that takes too long."""
     with calm_service(seed) as (apps, site):
         behaviours = [
             (lambda app, tick: sleep(GRACE_S / 2), GRACE_S / 3, GRACE_S / 2, [1]),
@@ -73,7 +72,6 @@ def test_close_waits_for_a_tick_or_gives_it_back(seed):
 
 
 def test_tick_that_closes_its_own_member_is_cut_off(seed):
-    """A tick that closes its own member is cut off, and a warning follows if that continues."""
     with calm_service(seed) as (apps, site):
 
         def close(app, tick):
@@ -88,7 +86,6 @@ def test_tick_that_closes_its_own_member_is_cut_off(seed):
 
 
 def test_exception_finishes_a_tick_but_a_lack_of_threads_does_not(seed):
-    """An exception finishes a tick, but a lack of threads does not."""
     with calm_service(seed) as (apps, site):
         with apps.log.expecting("H13", "the job report raised JobFailed"):
             app, tick = next_run(apps, _raise)
@@ -181,7 +178,6 @@ def test_schedule_recovers_from_overwritten_keys(seed):
 
 
 def test_service_writes_nothing_between_ticks(seed):
-    """Between two ticks, a service writes nothing, and does little."""
     with calm_service(seed) as (apps, site):
         service = site.service
         service.run(2)

@@ -5,9 +5,9 @@ import pytest
 from quorate.transport_sim.workloads.store import small
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
-from tests.support.drills import SEEDS
 from tests.transport_sim.drills.bursts import entries, indexes, origins, results, store
 
+SEEDS = range(20)  # more than other drills have, since bursts are mostly random
 BURSTS = 10  # of each test, for each seed
 
 

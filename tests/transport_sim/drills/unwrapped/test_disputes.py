@@ -18,7 +18,6 @@ from tests.transport_sim.drills.unwrapped.machines import Unnamed, Visits
 @pytest.mark.contract("M16")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_all_untyped_replicas_that_differ_are_reported_without_a_majority(seed):
-    """Without a majority, all who differ are reported. Only its own report clears a member."""
     with Disputes.of(seed) as drill:
         leader, first, second = drill.begin_dispute(Unnamed)
         drill.compare(1, 2)

@@ -1,7 +1,6 @@
 """Without random faults, a leader's own entries come on time (contract M15, M16, T4)."""
 
 from itertools import pairwise
-from typing import Any
 
 import pytest
 
@@ -77,7 +76,6 @@ def test_failing_commands_cause_few_comparisons_and_snapshots(seed):
 @pytest.mark.contract("M16")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_results_are_compared_a_second_after_a_write_or_an_election(seed):
-    """Results are compared a second after a write, and a second after an election if there are any."""
     with Duties.of(seed) as drill:
         first, second, _ = drill.begin(Visits)
         drill.rest_under(second)
@@ -120,7 +118,7 @@ def test_extra_snapshot_is_taken_only_at_levels_where_it_loses_nothing(seed, lev
         if bool(drill.stamps_ms(COMPARE)) != (level >= 5):
             raise InvariantError("M16", "a start must cause a comparison from level 5 on, and only then")
         drill.client.call(known)
-        actor: Any = leader.actor
+        actor = leader.actor
         if actor.behaviour.take_last_snapshot() != (level >= 5):
             raise InvariantError("T5", "a stop must wait for a snapshot from level 5 on, and only then")
 
