@@ -123,7 +123,8 @@ def survey_tests(edits, paths):
     builtins.__probe__ = hit.add
     sys.meta_path.insert(0, EditedModules(edited(edits)))
     with redirect_stdout(io.StringIO()) as output:
-        has_failed = pytest.main(["-xq", "--tb=line", "-pno:xdist", "-pno:cacheprovider", *paths])
+        # To rewrite assertions, pytest would load the product itself, without the edits.
+        has_failed = pytest.main(["-xq", "--tb=line", "--assert=plain", "-pno:xdist", "-pno:cacheprovider", *paths])
     return {"probes": sorted(hit), "failure": output.getvalue() if has_failed else ""}
 
 
