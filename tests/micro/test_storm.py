@@ -16,10 +16,7 @@ from tests.micropython.interpreters import find, micropython  # noqa: F401
 from tests.support import timeouts
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-SEEDS = (
-    3,  # an upgrade with a witness
-    pytest.param(4, marks=pytest.mark.extended),  # a new mesh whose leader stalls
-)
+SEEDS = (3, 4)  # an upgrade with a witness, and a new mesh whose leader stalls
 
 
 def history(interpreter, seed, folder):
