@@ -243,9 +243,11 @@ class Machine:
 
     decode_result = staticmethod(result_codec.decode)
 
-    def read(self, query: Query | None) -> Any:
+    def read(self, query: Query | bytes | None) -> Any:
         """Return the number of applied commands, or the query's result from the state machine under test."""
         self.check_is_whole("is read")
+        if isinstance(query, bytes):  # an embedded member looks for schedules in its store
+            return self.inner.read(query)
         return len(self.commands) if query is None else self.inner.read(query.query)
 
     def _watcher(self, query: Any) -> Watcher:
