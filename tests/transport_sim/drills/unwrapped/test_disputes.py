@@ -74,18 +74,18 @@ def test_results_that_differ_mark_a_member_or_cause_one_verdict(seed, level):
 @pytest.mark.contract("M16")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_difference_from_before_an_upgrade_is_forgotten_once_the_tables_agree(seed):
-    """A difference between digests is forgotten when the first tables agree."""
+    """Tables replace digests at feature level 6."""
     with Disputes.of(seed) as drill:
         leader, first, second = drill.begin_dispute(Visits, 5)
         for host in leader, first:
-            host.level = LATEST
+            host.level = 6
             host.restart()
         drill.rest_under(leader)
         drill.compare(1, 0)
         drill.hear(first, 0, [leader, first])
         first.machine.total = 0
         drill.hold(DigestReport, first)
-        second.level = LATEST
+        second.level = 6
         second.restart()
         drill.settle()
         drill.compare(0, 0)
