@@ -147,6 +147,13 @@ class InvalidToken(TransportError):
         super().__init__(f"{source}: {why}")
 
 
+UPGRADE_FIRST = (
+    "if members run a version before 0.4.0, upgrade all to 0.4.0 first, or stop all and start this version on their "
+    "directories"
+)
+"""The remedy that members and clients name for a cluster below the minimum feature level."""
+
+
 # Client errors. They derive from the classes in `raft.errors`, so that the same handlers catch them.
 
 

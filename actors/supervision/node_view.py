@@ -226,6 +226,11 @@ class NodeView:
         return self._node.features.level
 
     @property
+    def holds_level(self) -> bool:
+        """Whether the state machine keeps the feature level from rising."""
+        return self._node.features.is_held
+
+    @property
     def machine_version(self) -> dict[str, Any] | None:
         """The state machine's name, active version and newest supported version; None for a witness."""
         if self._sessions is None:

@@ -12,10 +12,8 @@ AWAY = (
 )
 ONE_AWAY = "start it, or check its network and its log"
 NEVER_JOINED = "; to join, it needs a release that supports feature level {}, so upgrade it if it runs an older one"
-LEVEL_TOO_LOW = (
-    "the cluster is at feature level {}, and this version needs 7; if members run a version before 0.4.0, upgrade all "
-    "to 0.4.0 first, or stop all and start this version on their directories"
-)
+LEVEL_TOO_LOW = "the cluster is at feature level {}, and this version needs 7; {}"
+MACHINE_HOLDS_LEVEL = "this member's state machine keeps it from rising, and its log says why"
 SLOW = "check its disk and its log"
 NO_LEADER = "all other members are reachable, but no candidate wins a majority; check their logs"
 SAME_SECRET = "give every member the same secret"

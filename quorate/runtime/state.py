@@ -13,9 +13,10 @@ from quorate.actors.supervision.supervisor import Supervisor
 from quorate.raft.features import MIN_LEVEL
 from quorate.raft.machines.kv import KeyValue
 from quorate.system import files
+from quorate.transport_zmq.errors import UPGRADE_FIRST
 from quorate.transport_zmq.sockets.network import Network
 
-from .advice import LEVEL_TOO_LOW, REMOVED, on_refusal
+from .advice import LEVEL_TOO_LOW, MACHINE_HOLDS_LEVEL, REMOVED, on_refusal
 from .member_addresses import MemberAddresses
 from .membership.joining import Joining
 from .options import AUTO
@@ -86,7 +87,8 @@ class State:
             missing = self._settings.spelled(self._addresses.missing())
             return f"no leader is known: {missing}" if missing else "no leader is known"
         if status.configuration.feature_level < MIN_LEVEL:
-            return self._actor.replay_refusal or LEVEL_TOO_LOW.format(status.configuration.feature_level)
+            advice = MACHINE_HOLDS_LEVEL if self._actor.holds_level else UPGRADE_FIRST
+            return self._actor.replay_refusal or LEVEL_TOO_LOW.format(status.configuration.feature_level, advice)
         if not self._actor.has_state:
             return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()

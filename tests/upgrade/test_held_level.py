@@ -1,9 +1,9 @@
-"""An older directory whose replay skips a call, or whose state cannot be saved, keeps its feature level."""
+"""An older directory whose replay skips a call, or whose state cannot be saved, is not served until the remedy."""
 
 import pytest
 
 from quorate.raft.features import FEATURE_LEVEL
-from tests.support.daemons import Daemon, free_ports
+from tests.support.daemons import Daemon, free_ports, ready
 from tests.support.waiting import until
 from tests.upgrade.releases import LEVELS, TODAYS, V0_1, V0_2, released
 
@@ -36,6 +36,7 @@ CASES = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.contract("T4", "M10")
 @pytest.mark.parametrize("case", CASES)
 def test_level_rises_only_after_the_remedy(case, tmp_path, closing):
@@ -45,20 +46,21 @@ def test_level_rises_only_after_the_remedy(case, tmp_path, closing):
     def start(program, module, source, *options):
         (tmp_path / f"{module}.py").write_text(source, encoding="utf-8")
         daemon = Daemon("n1", tmp_path, ports, f"n1=127.0.0.1:{ports[0]}", ("--machine", f"{module}:Bank", *options))
-        closing(daemon).start(**{**program.launch, "folder": tmp_path})
-        until(lambda: daemon.is_ready, "is it ready")
-        return daemon
+        return closing(daemon).start(**{**program.launch, "folder": tmp_path})
 
-    member = start(release, "before", before)
+    member = ready(start(release, "before", before))
     release.run_file(tmp_path / "before.py", member.client_address)
     assert member.stop() == 0
     snapshots = sorted(tmp_path.rglob("*.snap"))
 
     member = start(TODAYS, "after", after)
     until(lambda: error in member.logged, "is it reported")
-    assert member.status["feature_level"] == LEVELS[commit]
+    until(lambda: member.status["feature_level"] == LEVELS[commit], "has it replayed its log")
+    code, reason = member.ask("/readyz")
+    assert code == 503
+    assert "state machine keeps it from rising" in reason
     assert member.stop() == 0
     assert sorted(tmp_path.rglob("*.snap")) == snapshots
 
-    member = start(TODAYS, "remedied", after if remedy else BANK, *remedy)
+    member = ready(start(TODAYS, "remedied", after if remedy else BANK, *remedy))
     until(lambda: member.status["feature_level"] == FEATURE_LEVEL, "the level")

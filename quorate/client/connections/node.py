@@ -29,7 +29,7 @@ from quorate.raft.features import BASE_LEVEL, MIN_LEVEL
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.side_store import encode_query
-from quorate.transport_zmq.errors import AnotherCluster, NotAdmitted, NotConnected
+from quorate.transport_zmq.errors import UPGRADE_FIRST, AnotherCluster, NotAdmitted, NotConnected
 from quorate.transport_zmq.refusal import Refusal
 from quorate.transport_zmq.sockets.address import Address, unknown_names
 from quorate.transport_zmq.sockets.channel import Channel
@@ -282,7 +282,8 @@ class NodeConnection:
         elif not self._can_be_asked:
             message.reply(NotConnected(self.name, self.problem or "it has not joined the cluster"), None)
         elif self._is_too_early(message):
-            message.reply(NotConnected(self.name, f"it has not reached feature level {MIN_LEVEL}"), None)
+            problem = f"it has not reached feature level {MIN_LEVEL}; {UPGRADE_FIRST}"
+            message.reply(NotConnected(self.name, problem), None)
         else:
             if isinstance(message, TakeCopy):
                 message.connection = self
