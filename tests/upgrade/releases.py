@@ -35,38 +35,44 @@ class Program(NamedTuple):
         python: the interpreter of its environment.
         modules: where that finds modules besides.
         folder: where it runs.
+        main: the module that runs a member.
+        variables: more of its environment.
     """
 
     name: str
     python: str
     modules: str
     folder: Path
+    main: str = "quorate"
+    variables: tuple = ()
+
+    def with_environment(self, variables):
+        return self._replace(variables=tuple(variables.items()))
 
     @property
     def launch(self):
         """What `Daemon.start` and `quorate` take."""
-        return {"python": self.python, "environment": {"PYTHONPATH": self.modules}, "folder": self.folder}
+        environment = {"PYTHONPATH": self.modules, **dict(self.variables)}
+        return {"python": self.python, "program": self.main, "environment": environment, "folder": self.folder}
 
     def run(self, *arguments):
         """What a command prints, which must succeed."""
-        return _told(quorate(*arguments, **self.launch, **PIPES), f"{self.name}: {arguments}")
+        return _output(quorate(*arguments, **self.launch, **PIPES), f"{self.name}: {arguments}")
 
     def start_file(self, file, *arguments, **settings):
         """Start a file of Python in its environment. A relative path is one in `PROGRAMS`."""
         command = [self.python, "-P", PROGRAMS / file, *arguments]
-        return subprocess.Popen(
-            [*map(str, command)], env={**CLEAN_ENV, "PYTHONPATH": self.modules}, text=True, **settings
-        )
+        return subprocess.Popen([*map(str, command)], env=CLEAN_ENV | self.launch["environment"], text=True, **settings)
 
     def run_file(self, file, *arguments):
         """What a file of Python prints, which must succeed."""
-        return _told(self.start_file(file, *arguments, **PIPES), f"{self.name}: {file}")
+        return _output(self.start_file(file, *arguments, **PIPES), f"{self.name}: {file}")
 
 
 TODAYS = Program("this version", sys.executable, f"{CHECKOUT}{os.pathsep}{PROGRAMS}", CHECKOUT)
 
 
-def _told(process, what):
+def _output(process, what):
     until(lambda: process.poll() is not None, what)
     out, errors = process.communicate()
     assert process.returncode == 0, f"{what}: {out + errors}"

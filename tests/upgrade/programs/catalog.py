@@ -1,9 +1,5 @@
-"""A typed machine, and a client of it that runs under each release.
+"""A typed machine that every release since e54d83b can run, with types whose encoding has changed since."""
 
-For each line "ENDPOINTS NAME" of its input, a new client adds items and prints the size of the catalog.
-"""
-
-import sys
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
@@ -20,15 +16,6 @@ class Item:
     value: Value
     price: Decimal
     added: datetime
-
-
-@dataclass
-class Percent:
-    value: int
-
-    def __post_init__(self):
-        if not 0 <= self.value <= 100:
-            raise ValueError("a percentage must be 0 to 100")
 
 
 class Taken(Refused):
@@ -49,27 +36,9 @@ class Catalog(Machine):
         self.history.append(item)
         return item
 
-    @command
-    def discount(self, by: Percent) -> int:
-        return by.value
-
     @query
-    def size(self) -> int:
-        return len(self.items)
+    def contents(self) -> tuple[dict[str, Item], list[Item]]:
+        return self.items, self.history
 
 
-def write(endpoints, name):
-    item = Item({"a": "on", "b": None}, Decimal("1.50"), datetime(2026, 7, 1, tzinfo=ZoneInfo("Europe/Berlin")))
-    with Catalog.client(endpoints) as catalog:
-        for number in range(15):
-            assert catalog.add(f"{name} {number}", item, timeout=60) == item
-        try:
-            catalog.add(f"{name} 0", item, timeout=60)
-        except Taken:
-            return catalog.size(timeout=60)
-    raise AssertionError("a key was taken twice")
-
-
-if __name__ == "__main__":
-    for line in sys.stdin:
-        print(write(*line.split()), flush=True)
+ITEM = Item({"a": "on", "b": None}, Decimal("1.50"), datetime(2026, 7, 1, tzinfo=ZoneInfo("Europe/Berlin")))

@@ -1,4 +1,6 @@
-"""A state machine that every release can run."""
+"""A state machine that every release can run, and an old release's client of it: tally.py ENDPOINT COMMANDS"""
+
+import sys
 
 
 class Tally:
@@ -17,3 +19,11 @@ class Tally:
 
     def restore(self, chunks):
         self.count = int(b"".join(chunks))
+
+
+if __name__ == "__main__":
+    from transport_zmq import Client
+
+    with Client(sys.argv[1], machine=Tally) as client:
+        for _ in range(int(sys.argv[2])):
+            client.propose(b"old", 600)
