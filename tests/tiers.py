@@ -59,7 +59,6 @@ PATHS = {
     "storage/test_kill.py": LONG,
     "daemon/test_joining.py": LONG,
     "daemon/test_key_rotation.py": LONG,
-    "daemon/test_rolling_upgrade.py": LONG,
     "daemon/test_siege.py": LONG,
     "client/test_client_processes.py": LONG,
     "transport_zmq/test_processes.py": LONG,

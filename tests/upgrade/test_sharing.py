@@ -6,7 +6,6 @@ import pytest
 
 from tests.member.members import free_peers
 from tests.member.workers import TALLY, Worker
-from tests.support.waiting import until
 from tests.upgrade.releases import PREVIOUS, PREVIOUS_LEVEL, TODAYS, released
 
 ADD = "member.calls.add(timeout=60), member.local.total()"
@@ -25,12 +24,11 @@ def test_either_release_attaches_to_the_other_and_takes_over_when_that_is_gone(t
 
         old = start("old", released(PREVIOUS))
         new = start("new", TODAYS)
-        until(lambda: f"(pid {old.process.pid})" in new.log.read_text())
-        assert (new(ADD), new.is_owner) == ((1, 1), False)
+        assert (new(ADD), old(ADD)) == ((1, 1), (2, 2))
         old.exit()
-        assert (new(ADD), new.is_owner) == ((2, 2), True)
+        assert (new(ADD), new.is_owner) == ((3, 3), True)
 
         back = start("back", released(PREVIOUS))
-        assert (back(ADD), back.is_owner) == ((3, 3), False)
+        assert (back(ADD), new(ADD)) == ((4, 4), (5, 5))
         new.close()
-        assert (back(ADD), back.is_owner) == ((4, 4), True)
+        assert (back(ADD), back.is_owner) == ((6, 6), True)
