@@ -1,6 +1,7 @@
 """Lets a test import the helpers that also run on boards, and therefore know `raft` and `micro` by their short names.
 
-Taken literally, those names would load a second copy of each class from the checkout.
+Taken literally, those names would load a second copy of each class from the checkout. Import this module
+before any of them.
 """
 
 import sys
@@ -8,7 +9,7 @@ from importlib.machinery import PathFinder, SourceFileLoader
 
 from quorate.layout import BoardModuleLoader
 
-HELPERS = ("tests.micro.", "tests.micropython.", "tests.contract.board_node")
+HELPERS = ("tests.micro.", "tests.micropython.", "tests.golden.wire.samples")
 
 
 class Finder:
@@ -21,5 +22,4 @@ class Finder:
         return spec
 
 
-def install():
-    sys.meta_path.insert(0, Finder())
+sys.meta_path.insert(0, Finder())

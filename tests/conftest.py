@@ -7,13 +7,11 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 
 from quorate.raft.driver.idle_snapshots import IdleSnapshots
-from tests import board_code
+from tests import board_code  # noqa: F401
 from tests.micropython.interpreters import any_micropython, micropython
 from tests.support.mounts import namespace
 
 __all__ = ["any_micropython", "micropython", "namespace"]
-
-board_code.install()
 
 pytest_plugins = ["tests.platforms", "tests.tiers"]
 pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.socket_fixtures")

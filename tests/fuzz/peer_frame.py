@@ -6,6 +6,7 @@ from quorate.transport_zmq.refusal import Refusal
 from quorate.transport_zmq.wire.codec import MessageUnpacker
 from quorate.transport_zmq.wire.frame import PEER, Header, split
 from quorate.transport_zmq.wire.limits import Limits
+from tests import board_code  # noqa: F401
 from tests.golden.wire import samples as wire_samples
 from tests.support import wire
 

@@ -32,7 +32,7 @@ class Member:
     """A member that has started from a folder. Like a node's log, it keeps its entries in the ring that it finds."""
 
     def __init__(self, folder):
-        sys.modules["micro.recovery"] = recovery  # compiling it at each of thousands of starts would be slow
+        sys.modules[recovery.__name__] = recovery  # compiling it at each of thousands of starts would be slow
         self.told = []
         self.flash = Flash(folder, CAPACITY_BYTES, self.told.append, "a")
         self.restored = self.flash.load()

@@ -303,7 +303,7 @@ async def fat_is_recognised():
         ("/sd2", "/sd/data", 1),
     ):
         os.chdir(directory)
-        sys.modules["micro.recovery"] = recovery  # the path to the checkout is relative
+        sys.modules[recovery.__name__] = recovery  # the path to the checkout is relative
         flash = Flash(files, 4096, lambda message: None, "a")
         flash.load()
         assert ("format it as littlefs" in (flash.problem or "")) == is_fat, (directory, files)

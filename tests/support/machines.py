@@ -1,7 +1,13 @@
 """State machines for tests."""
 
-from quorate.raft.machines.kv import DONE, KeyValue, Result
-from quorate.raft.machines.kv_commands import get
+import sys
+
+if sys.implementation.name == "micropython":
+    from raft.machines.kv import DONE, KeyValue, Result  # noqa: TID253
+    from raft.machines.kv_commands import get  # noqa: TID253
+else:
+    from quorate.raft.machines.kv import DONE, KeyValue, Result
+    from quorate.raft.machines.kv_commands import get
 
 
 class Sums:

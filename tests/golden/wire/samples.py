@@ -1,14 +1,14 @@
 """One message of every class, with no field at its default. Their encoding in each wire version is fixed."""
 
-from quorate.raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from quorate.raft.members.checksum_comparison import ChecksumReport
-from quorate.raft.members.machine_versions import MachineNote
-from quorate.raft.members.releases import ReleaseNote
-from quorate.raft.members.schema_changes import SchemaNote
-from quorate.raft.members.state_comparison import DigestReport
-from quorate.raft.members.state_transfer import StateChunk, StateRequest
-from quorate.raft.membership import Configuration
-from quorate.raft.messages import (
+from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
+from raft.members.checksum_comparison import ChecksumReport
+from raft.members.machine_versions import MachineNote
+from raft.members.releases import ReleaseNote
+from raft.members.schema_changes import SchemaNote
+from raft.members.state_comparison import DigestReport
+from raft.members.state_transfer import StateChunk, StateRequest
+from raft.membership import Configuration
+from raft.messages import (
     Append,
     AppendAccepted,
     AppendRejected,
@@ -28,7 +28,7 @@ from quorate.raft.messages import (
     VoteRequest,
     WrongIncarnation,
 )
-from quorate.raft.snapshot import Snapshot
+from raft.snapshot import Snapshot
 
 CLUSTER = 0xC1C2C3C4C5C6C7C8
 INCARNATION = 0xA1A2A3A4A5A6A7A8

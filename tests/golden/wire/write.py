@@ -12,6 +12,7 @@ from quorate.transport_zmq.wire.codec import MessagePacker
 from quorate.transport_zmq.wire.frame import PEER, Header
 from quorate.transport_zmq.wire.rows import END
 from quorate.transport_zmq.wire.versions import readable
+from tests import board_code  # noqa: F401
 from tests.golden.wire.samples import CLUSTER, INCARNATION, MESSAGES, NEW_IN
 
 FOLDER = Path(__file__).resolve().parent
