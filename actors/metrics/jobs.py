@@ -14,7 +14,7 @@ MAX_NAME = 200
 
 
 def job_samples(status: Mapping[str, Any]) -> Iterator[Sample]:
-    """Yield the samples in a status, which may be that of an earlier release."""
+    """Yield the samples in a status."""
     staleness_ms = status.get("staleness_ms")
     if staleness_ms is None or staleness_ms > MAX_STALENESS_MS:
         return  # to a member that is cut off, every job looks stuck and every schedule late
@@ -38,7 +38,7 @@ def _of_queue(queue: Mapping[str, Any], now_s: float) -> Iterator[Sample]:
 
 def _of_schedule(schedule: Mapping[str, Any], now_s: float) -> Iterator[Sample]:
     labels = (schedule["name"],)
-    succeeded = schedule.get("succeeded")
+    succeeded = schedule["succeeded"]
     if succeeded is None and not schedule["failed"]:
         succeeded = schedule["last"]  # release 0.3 records only when the tick was due
     yield Sample("schedule_last_success_timestamp_seconds", _seconds(succeeded) if succeeded else 0, labels)

@@ -30,7 +30,7 @@ from .settings import in_python_terms
 from .sharing.protocol import Edition
 
 _UNSHARED = (
-    "a daemon, a command or an earlier release, which cannot share it; stop that process, or choose another directory"
+    "a daemon or a command, which cannot share it; stop that process, or choose another directory"
 )
 
 

@@ -270,7 +270,7 @@ async def _connect(network: Network, address: Address, key: str | None, timeout_
     if not connection.connected:
         raise NotReached(
             f"its guest port {address.port} cannot be reached; check that no firewall blocks it and no other program "
-            "uses it. Daemons and earlier releases have no guest port"
+            "uses it. Daemons have no guest port"
         )
     connection.send(KNOCK)
     taken_over.push(resources.pop_all())

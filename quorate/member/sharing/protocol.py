@@ -71,6 +71,7 @@ class View:
         edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
         pid: the owner's process id.
         is_guest: whether the owner is a lone guest in dev mode.
+        feature_level: read only by processes of release 0.4.
         routes: for each member, its `call_route`, whether it is connected, and its address.
         current_ms: when the state was last known to be up to date.
         checksums: see `Copy.expect`.

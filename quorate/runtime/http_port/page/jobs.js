@@ -17,7 +17,7 @@ export function drawJobs(sources) {
   fill("schedules", [...schedules].sort((a, b) => b.failed - a.failed || isLate(b) - isLate(a)), (schedule) => scheduleCells(schedule, now));
 }
 
-/** Returns the source with the latest state. A witness has none, and an earlier release reports no queues. */
+/** Returns the source with the latest state. A witness has none. */
 function freshest(sources) {
   const replicas = [...sources.values()].filter(({ status }) => status?.applied_index && !status.made_as_witness);
   const hasQueues = ({ status }) => "queues" in status;
