@@ -29,9 +29,7 @@ from .errors import in_use
 from .settings import in_python_terms
 from .sharing.protocol import Edition
 
-_UNSHARED = (
-    "a daemon or a command, which cannot share it; stop that process, or choose another directory"
-)
+_UNSHARED = "a daemon or a command, which cannot share it; stop that process, or choose another directory"
 
 
 class RealLauncher:

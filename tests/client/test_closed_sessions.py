@@ -4,12 +4,11 @@ import pytest
 
 from quorate import Client
 from quorate.actors.errors import Unavailable
-from quorate.raft.config import Config
 from quorate.raft.driver.requests import Propose
 from quorate.raft.errors import ProposalRefused
 from quorate.raft.machines.session_commands import release_command, set_limits
 from quorate.raft.machines.session_table import SessionLimits
-from quorate.transport_zmq.refusal import HANDSHAKE, MALFORMED, Refusal
+from quorate.transport_zmq.refusal import MALFORMED, Refusal
 from quorate.transport_zmq.server.translation import farewell
 from quorate.transport_zmq.wire import client_codec
 from quorate.transport_zmq.wire.client_codec import Request
@@ -22,22 +21,9 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.contract("C5")
 
 
-class ProgramToCome(Config):
-    """Of a program that supports level 2, whatever this one does."""
-
-    program_level = 2
-
-
-def program(level):
-    settings = {name: value for name, value in vars(CONFIG).items() if name != "feature_level"}
-    return ProgramToCome(**settings, feature_level=level)
-
-
-def served(closing, folder, level, **limits):
-    nodes = cluster(closing, folder, config=program(level), session_limits=SessionLimits(**limits))
-    until(lambda: all(node.actor.feature_level == level for node in nodes))
-    if level > 1:  # the limits follow the level
-        until(lambda: all(node.actor._sessions._table.is_agreed for node in nodes))
+def served(closing, folder, **limits):
+    nodes = cluster(closing, folder, config=CONFIG, session_limits=SessionLimits(**limits))
+    until(lambda: all(node.actor._sessions._table.is_agreed for node in nodes))
     return nodes
 
 
@@ -47,7 +33,7 @@ def connect(request, closing):
 
 
 def test_closing_a_client_closes_its_session(tmp_path, closing, connect):
-    nodes = served(closing, tmp_path, 2)
+    nodes = served(closing, tmp_path)
     stays = connect(endpoints_of(nodes))
     stays.put("k", "0")
     for number in range(5):
@@ -62,20 +48,8 @@ def test_closing_a_client_closes_its_session(tmp_path, closing, connect):
     assert stays.get("k") == b"5"
 
 
-def test_session_close_is_not_sent_below_feature_level_2(tmp_path, closing):
-    nodes = served(closing, tmp_path, 1)
-    with Client(endpoints_of(nodes)) as client:
-        client.put("k", "0")
-    with Client(endpoints_of(nodes)) as client:
-        client.put("k", "1")
-
-    assert all(node.actor.sessions == 2 for node in nodes if node.status.role == "leader")
-    # A client may close while it is still connecting to a follower.
-    assert not any(node.statistics.refused.keys() - {HANDSHAKE} for node in nodes)
-
-
 def test_close_does_not_block_when_the_cluster_is_down(tmp_path, closing):
-    nodes = served(closing, tmp_path, 2)
+    nodes = served(closing, tmp_path)
     client = closing(Client(endpoints_of(nodes)))
     client.put("k", "0")
     for node in nodes:
@@ -88,9 +62,8 @@ def test_close_does_not_block_when_the_cluster_is_down(tmp_path, closing):
 
 
 @pytest.mark.real_time
-@pytest.mark.parametrize("level", [1, 2])
-def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing, level):
-    nodes = served(closing, tmp_path, level, sessions=1)
+def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing):
+    nodes = served(closing, tmp_path, sessions=1)
     first, second = (closing(Client(endpoints_of(nodes))) for _ in range(2))
     first.put("k", "0")
 
@@ -106,7 +79,7 @@ def test_session_limit_error_names_the_cause_and_the_remedy(tmp_path, closing, l
     "entry", [set_limits(SessionLimits(sessions=1).encode()), release_command(b"")], ids=["limits", "release"]
 )
 def test_clients_cannot_propose_the_entries_of_members(tmp_path, closing, entry):
-    nodes = served(closing, tmp_path, 2)
+    nodes = served(closing, tmp_path)
     client = closing(Client(endpoints_of(nodes)))
     client.put("k", "0")
     told = []
