@@ -33,7 +33,6 @@ class Exemption(Enum):
     END_OF_LOG = "truncating or replacing the newest segment, and deleting it after a crash"
     SMALL_SEGMENT = "segments that are too small for a schema, or for a queue's reserve"
     BOARD = "failing snapshots and new machine versions on boards"
-    OLD_RELEASE = "joining unaided, below its feature level"
     UNAGREED_MACHINE = "typed calls to a used store at feature levels 4 to 6, until the members agree on their machine"
     WRONG_FIRST_LEADER = "logs so short that a first leader with the wrong machine sends its snapshot to the others"
     REFUSED_RELEASE = "the survival of a worker that must be refused, and in `deploys` the rest of the run"
