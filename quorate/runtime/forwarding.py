@@ -264,7 +264,7 @@ class MemberConnection(NodeConnection):
         self._parts = bytearray()
         self._parts_of = (0, 0, 0)  # the number, the size and the commit index of their frame
         # Members share their limits, so they need no hello.
-        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, MIN_LEVEL, traces=True)
+        self._assumed = About(member, None, 0, 0, forwarding.frame_bytes, None, {}, {}, False, MIN_LEVEL, traces=True)
 
     @property
     def problem(self) -> str | None:

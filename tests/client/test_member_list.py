@@ -17,7 +17,7 @@ HISTORIES = st.lists(st.frozensets(IDS, min_size=1, max_size=4), min_size=1, max
 
 def report(addresses, members=(), commit_index=0, leader=None):
     keys = {id: [f"key of {address}"] for id, address in addresses.items()}
-    return About("n1", "KeyValue", 1, 1, 1, leader, addresses, keys, members=members, commit_index=commit_index)
+    return About("n1", "KeyValue", 1, 1, 1, leader, addresses, keys, True, members=members, commit_index=commit_index)
 
 
 def addresses_of(ids):

@@ -94,13 +94,13 @@ class About:
         leader: the id of the leader, as far as it knows, or None.
         addresses: the client addresses of members, by id, as far as it knows.
         keys: the public keys that each member may have, by id; empty without CURVE.
+        is_store: whether its state machine is the key-value store.
         feature_level: the feature level of the cluster, as far as it knows. After a start without a snapshot, it is
             1 until the node has applied its log again.
         traces: whether the node wants each command's trace context.
         machine_name: the name that all versions of its state machine share; empty if there is none.
         members: the ids in its configuration; empty if it has none.
         commit_index: its commit index, which shows how recent `members` is.
-        is_store: whether its state machine is the key-value store.
         shared_keys: the members' public key under each secret that the node accepts; empty without a shared secret.
         is_typed: whether its state machine is a typed machine, which can describe itself.
         may_be_store: whether it has applied too little to know if the cluster has added its typed machine.
@@ -114,12 +114,12 @@ class About:
     leader: str | None
     addresses: dict[str, str]
     keys: dict[str, list[str]]
+    is_store: bool
     feature_level: int = BASE_LEVEL
     traces: bool = False
     machine_name: str = ""
     members: Sequence[str] = ()
     commit_index: int = 0
-    is_store: bool = False
     shared_keys: Sequence[str] = ()
     is_typed: bool = False
     may_be_store: bool = False
@@ -522,7 +522,7 @@ class NodeConnection:
                 if self.about.leader is not None:
                     self._cluster(self._candidate, True)
             except TypeError:
-                self._problem = "it uses another version of the protocol"
+                self._problem = f"it uses another version of the protocol; {UPGRADE_FIRST}"
             self._on_change()
 
     # Timeouts and lost connections
