@@ -63,7 +63,7 @@ class EventLog:
         self._spelled = spelled
         self._directory = directory
         self._problem = problem
-        self._level = MIN_LEVEL
+        self._level = BASE_LEVEL  # no event reports the level that the stored log has, so it may be an old one
         self._missed_levels: dict[str, int] = {}  # the feature level that came into force without each member
         self._stuck: set[str] = set()  # the followers that this leader has warned of
         self._members = ""  # the membership, as last logged
