@@ -34,8 +34,8 @@ class Loaded(Daemons):
         self._main = main
         self._clients = []
         variables = {**self.journal.environment, "QUORATE_SECRET": SECRET}
-        self.old = released(PREVIOUS).with_environment(variables)
-        self.new = TODAYS.with_environment(variables)
+        self.old = released(PREVIOUS).with_environment(variables | {"OWN_QUEUE": "old"})
+        self.new = TODAYS.with_environment(variables | {"OWN_QUEUE": "new"})
 
     def begin(self):
         for id in IDS:
@@ -61,11 +61,13 @@ class Loaded(Daemons):
         self.work()
 
     def work(self):
-        """Wait until every process has written, a job has run, and there have been ticks."""
-        wanted = [("ran",), *(("wrote", client) for client in self._clients)]
+        """Wait until every process has written, there have been ticks, and all jobs so far have run."""
+        wanted = [("wrote", client) for client in self._clients]
         if self._main == SERVICES:
             wanted += [("ticked",), *(("wrote", member.process) for member in self.members.values())]
         self.journal.wait_for(wanted)
+        written = set(self.journal.values("wrote"))
+        until(lambda: written.issubset(self.journal.values("ran")), "have the jobs run")
 
     def levels(self):
         return {member.status["feature_level"] for member in self.members.values() if member.runs}
@@ -79,7 +81,6 @@ class Loaded(Daemons):
         """End the load, and compare what is stored with what was acknowledged."""
         assert [refused_messages(self.members[id]) for id in IDS] == [{}, {}, {}]
         for client in self._clients:
-            assert self.journal.values("ran", client), "each version has run jobs"
             client.send_signal(signal.SIGTERM)
         until(lambda: all(client.poll() is not None for client in self._clients), "have the clients ended")
         assert [client.returncode for client in self._clients] == [0, 0]
@@ -97,10 +98,11 @@ class Loaded(Daemons):
             items, history = catalog.contents(timeout=T)
             assert (sorted(items), len(history)) == (sorted(written), len(written))
             assert int(client.get("total", T)) == len(written)
-            jobs, ran = Queue(client, "jobs", str), set(self.journal.values("ran"))
-            while jobs.length(T):
-                with jobs.take(T) as job:
-                    ran.add(job.value)
+            ran = set(self.journal.values("ran"))
+            for jobs in (Queue(client, name, str) for name in ("shared", "old", "new")):
+                while jobs.length(T):
+                    with jobs.take(T) as job:
+                        ran.add(job.value)
             assert ran == set(written)
         assert until(self.leader).status["diverged"] == []
         assert [id for id, member in self.members.items() if "Traceback" in member.logged] == []

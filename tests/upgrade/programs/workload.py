@@ -17,6 +17,7 @@ from quorate import Client, Queue
 
 T = 600.0  # an upgrade fails no call
 PAUSE_S = 0.3
+QUEUES = ("shared", "old", "new")  # a process works on the first, and on the one that `$OWN_QUEUE` names
 
 
 def wait_for_sigterm():
@@ -30,12 +31,13 @@ class Workload:
     def __init__(self, store, catalog):
         self._store = store
         self._catalog = catalog
-        self._jobs = Queue(store, "jobs", str)
+        self._queues = {name: Queue(store, name, str) for name in QUEUES}
         self._is_over = threading.Event()
         self._thread = threading.Thread(target=self._run)
 
     def __enter__(self):
-        self._jobs.worker()(lambda job: note("ran", job.value))
+        for name in ("shared", os.environ["OWN_QUEUE"]):
+            self._queues[name].worker()(lambda job: note("ran", job.value))
         self._thread.start()
 
     def __exit__(self, *_):
@@ -56,7 +58,7 @@ class Workload:
         self._catalog.add(name, ITEM, timeout=T)  # raises if it is applied twice
         total = self._store.incr("total", timeout=T)
         assert int(self._store.get("total", timeout=T)) >= total, "a stale read"
-        self._jobs.put(name, timeout=T)
+        self._queues[QUEUES[total % len(QUEUES)]].put(name, timeout=T)
         note("counted", total)
         note("wrote", name)
 
