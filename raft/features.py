@@ -8,7 +8,8 @@ lowered: from then on the log may hold entries that older releases do not unders
 
 Servers serve only from `MIN_LEVEL` on. A log below it is new, or comes from an earlier release. Its leader raises it
 without the members that are absent, and through the log like any other rise: no member knows by itself which of its
-stored entries are committed, so none could convert its own directory.
+stored entries are committed, so none could convert its own directory. A voter that is present, but pins or holds a
+lower level, gets the leadership instead. The previous release can serve there, and this one says why it cannot.
 
 A node therefore never stores a log at a level that it does not support. It refuses to start if it finds such a level in
 its storage, and if it receives one, it stops before writing any of that data to disk.
@@ -100,7 +101,7 @@ class Upgrade:
         self._elected_ms = now
 
     def advance(self, now: int) -> None:
-        """Raise the feature level to the highest that those members support, and at least to the minimum.
+        """Raise the feature level to the highest that those members support, or else to the minimum.
 
         Silent members get an election timeout to report, so that a new cluster need not begin at the minimum.
 
@@ -112,10 +113,33 @@ class Upgrade:
         if node.features.offered <= configuration.feature_level:
             return
         level = min([self._supported_by(member, now) for member in configuration.members])
-        if level or now - self._elected_ms >= node.config.election_timeout_ms:
-            level = max(level, node.features.minimum)
+        if level < node.features.minimum and (level or self._has_waited(now)) and not self._objector(now):
+            level = node.features.minimum
         if level > configuration.feature_level:
             leader.append(CONFIGURATION, configuration.replaced(feature_level=level).encode(), now)
+
+    def give_way(self, now: int) -> None:
+        """Transfer the leadership to a voter that keeps this leader from serving."""
+        leader = self._leader
+        node = leader.node
+        if not node.configuration.feature_level < node.features.minimum <= node.features.offered:
+            return
+        objector = self._objector(now)
+        if objector and self._has_waited(now) and node.transfer is None:
+            progress = leader.progress[objector]
+            if progress.restoring is None and not progress.no_room:
+                leader.transfers.begin(0, objector, now)
+
+    def _has_waited(self, now: int) -> bool:
+        return now - self._elected_ms >= self._leader.node.config.election_timeout_ms
+
+    def _objector(self, now: int) -> "str | None":
+        """Return a member that could lead, and reports less than the minimum level."""
+        node = self._leader.node
+        for member in node.configuration.voters:
+            if node.configuration.may_lead(member) and 0 < self._supported_by(member, now) < node.features.minimum:
+                return member
+        return None
 
     def waits_for(self, now: int) -> "tuple[str, ...]":
         """Return the members that block an upgrade to the leader's supported level, sorted."""

@@ -182,6 +182,7 @@ class Leader(Role):
             self.deadline = now + ((self._pause_ms if is_announced else 0) or node.config.heartbeat_interval_ms)
             self.beat(now)
             self.transfers.yield_to_better(now)
+            self.reconfiguration.upgrade.give_way(now)
             node.reads.note_current(self, now)  # under load, it may never have applied everything when it is asked
 
     def beat(self, now: int) -> None:

@@ -149,7 +149,7 @@ class InvalidToken(TransportError):
 
 UPGRADE_FIRST = (
     "if members run a version before 0.4.0, upgrade all to 0.4.0 first, or stop all and start this version on their "
-    "directories"
+    "directories; if one pins feature-level below 7, restart it without"
 )
 """The remedy that members and clients name for a cluster below the minimum feature level."""
 

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 NEVER_MS = 1 << 62
 MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; the clients of any more try again
+_STUCK = "the feature level is too low to serve, and {} keeps it from rising, since {}; see its log"
 
 
 class SharingActor(RaftActor):
@@ -266,6 +267,10 @@ class TypedActor(SharingActor):
         if is_full or (self.last_snapshot.is_stopping and self.node.leading is not None):
             proposal.settle(NotLeader(None), None, 0, len(proposal.commands))
             return
+        if self.node.features.is_held and super()._must_hold(now) and self._machine.level_problem:
+            refusal = ProposalRefused(_STUCK.format(self.node.id, self._machine.level_problem))
+            proposal.settle(refusal, None, 0, len(proposal.commands))
+            return
         self._wall_clock.settle(now)
         super()._propose(proposal, now)
 
@@ -274,7 +279,9 @@ class TypedActor(SharingActor):
             return True
         if self._rollout.open_term == self.node.term and self._in_force.is_authoritative:
             return False
-        return super()._must_hold(now) or not self._rollout.may_append()
+        if super()._must_hold(now):
+            return not (self.node.features.is_held and self._machine.level_problem)
+        return not self._rollout.may_append()
 
     def _apply(self, entries) -> None:
         """Apply the leading commands, or else one entry that may need the whole state. The others wait a batch."""

@@ -21,8 +21,22 @@ UPGRADES = (
     in_core(
         "old directories wait for an absent member",
         "features",
-        "            level = max(level, node.features.minimum)\n",
+        "            level = node.features.minimum\n",
         "            pass\n",
+    ),
+    in_core(
+        "minimum level forced on members that pin a lower one",
+        "features",
+        " and not self._objector(now):",
+        ":",
+        "tests/transport_sim/test_scenarios_first_level.py",
+    ),
+    in_core(
+        "leader that cannot serve keeps the leadership",
+        "leader",
+        "            self.reconfiguration.upgrade.give_way(now)\n",
+        "",
+        "tests/transport_sim/test_scenarios_first_level.py",
     ),
     in_core(
         "commands logged below the minimum level",

@@ -4,12 +4,13 @@ import json
 
 import pytest
 
-from quorate import Config, InvalidConfig, LocalCluster
+from quorate import Config, InvalidConfig, LocalCluster, ProposalRefused
 from quorate.actors.storage.ownership import DirectoryInTheWay
 from quorate.actors.storage.real_disk import read_with_retries
 from quorate.actors.storage.skipped import receipt
 from quorate.raft.storage.recovery import recover
 from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
+from tests.support.local_clusters import below_the_minimum_level
 from tests.support.local_fixtures import time_lapse
 from tests.support.waiting import until
 
@@ -93,7 +94,8 @@ def test_replay_by_other_code_gets_a_warning(data, tmp_path, monkeypatch):
 def test_directory_of_a_member_that_has_diverged_can_be_read(tmp_path, monkeypatch):
     source = BANK.replace("return self.total", "return self.total + ODD.count(self)", 1) + "\nODD = []"
     machine = release(monkeypatch, source)
-    with running(machine, tmp_path, 3, config=Config(feature_level=6)) as (cluster, calls):  # later, it would heal
+    old = Config(feature_level=6)  # later, it would heal
+    with below_the_minimum_level(), running(machine, tmp_path, 3, config=old) as (cluster, calls):
         odd = next(id for id in ("n1", "n2") if id != cluster.wait_for_leader())
         machine.deposit.__globals__["ODD"].append(cluster._nodes[odd].machine)
         calls.deposit(1)
@@ -238,8 +240,8 @@ def test_schema_above_the_entry_limit_is_reported(bank, tmp_path, monkeypatch, c
         if has_schema:  # no entry can put this code in force, so it is refused
             until(lambda: problem in str(cluster.status()[0].failure), "the refusal")
         else:
-            edited.on(cluster).deposit(1)
-            until(lambda: not why_not_ready(cluster, "n1"), "it is ready at its earlier feature level")
+            with pytest.raises(ProposalRefused, match=problem):
+                edited.on(cluster).deposit(1)
 
     assert problem in caplog.text
-    assert balance(edited, tmp_path) == (300 if has_schema else 1)
+    assert balance(edited, tmp_path) == (300 if has_schema else 0)

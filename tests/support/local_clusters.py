@@ -1,5 +1,7 @@
 """What the tests of local clusters share: looking at them, and waiting for them as long as only a broken one takes."""
 
+from unittest import mock
+
 from quorate.raft.errors import OutcomeUnknown
 from tests.support.waiting import T
 
@@ -63,3 +65,8 @@ class ReadableCounter(Counter):
         if query != "total":
             raise ValueError(f"no such query: {query}")
         return self.total
+
+
+def below_the_minimum_level():
+    """A context in which a local cluster may be pinned below level 7, to write data as an earlier release did."""
+    return mock.patch("quorate.cluster.local_nodes.MIN_LEVEL", 1)

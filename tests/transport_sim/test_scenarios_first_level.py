@@ -163,6 +163,23 @@ def test_old_directories_with_different_tails_open_without_the_late_member(level
         assert [levels_of_commands(cluster, id) for id in THREE] == [[level, MIN_LEVEL]] * 3
 
 
+@pytest.mark.parametrize("upgraded", [["n1"], ["n1", "n2"]])
+def test_leader_hands_over_to_a_member_that_pins_a_lower_level(upgraded):
+    with Scenario(3, programs=dict.fromkeys(THREE, MIN_LEVEL - 1)) as cluster:
+        cluster.elect("n3")
+        cluster.upgrade(*upgraded, level=FEATURE_LEVEL)
+        cluster.elect("n1")
+        waiting = cluster.propose()
+
+        cluster.expect_error(waiting, NotLeader)
+
+        assert cluster.elect() not in upgraded
+        cluster.expect_success(cluster.propose())
+        assert levels(cluster, *THREE) == [MIN_LEVEL - 1] * 3
+        assert not cluster.faults["old-program"]
+        cluster.upgrade(*THREE, level=FEATURE_LEVEL)
+
+
 def test_reads_and_changes_wait_for_the_minimum_level():
     with Scenario(3) as cluster:
         cluster.crash("n3")  # after its first messages

@@ -634,7 +634,16 @@ class ReplayCheck(MachineWrapper):
     def _hold_level(self) -> None:
         node = self._node
         can_rise = node.configuration.feature_level < node.config.feature_level
-        node.features.is_held = can_rise and (self._has_skipped or bool(self.oversize) or not self._is_saveable)
+        node.features.is_held = can_rise and (bool(self.level_problem) or self._is_saveable is None)
+
+    @property
+    def level_problem(self) -> str:
+        """What keeps the feature level from rising until the user acts, or ""."""
+        if self._has_skipped:
+            return f"the replay of {self.typed.name} has skipped a call that its class cannot run"
+        if self._is_saveable is False:
+            return f"the state of {self.typed.name} cannot be saved"
+        return self.oversize
 
 
 def _payloads(entries: Iterable[Entry]) -> list[bytes]:
