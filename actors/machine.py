@@ -155,12 +155,7 @@ def store_beside(machine: StateMachine) -> KeyValue | None:
 
 def is_store(machine: object) -> bool:
     """Whether a machine is the key-value store, a subclass, or a wrapper that clients accept under the store's name."""
-    if isinstance(machine, KeyValue):
-        return True
-    # The name is not enough: a user's own `KeyValue` would get the store's commands, and might raise on every member.
-    can = Capabilities(machine)
-    could_wrap = can.method("encode_result") is not None and can.typed is None
-    return could_wrap and KeyValue.name in (can.declared_name, type(machine).__name__)
+    return isinstance(machine, KeyValue) or Capabilities(machine).is_named_as_store
 
 
 def can_be_added(machine: StateMachine) -> bool:

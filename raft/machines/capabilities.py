@@ -12,6 +12,9 @@ if TYPE_CHECKING:
 
     from .protocols import NumberingMachine, SnapshotMachine, TimedMachine, TypedMachine
 
+WRAPPER_LEVEL = 8
+"""The first feature level that a store learns although its wrapper does not pass attributes on."""
+
 
 class Capabilities:
     """The optional parts of a state machine; each is None if the machine lacks it.
@@ -103,7 +106,24 @@ class Capabilities:
     def use_level(self) -> "Callable[[int], bool | None] | None":
         """Adopts the next entry's feature level. Only the store and typed machines follow levels."""
         typed = self.typed
-        return self.method("__quorate_level__") if typed is None else typed.use_level
+        if typed is not None:
+            return typed.use_level
+        return self.method("__quorate_level__") or (self._tell_inner_store if self.is_named_as_store else None)
+
+    def _tell_inner_store(self, level: int) -> None:
+        if level >= WRAPPER_LEVEL:
+            for inner in getattr(self._machine, "__dict__", {}).values():
+                if hasattr(type(inner), "__quorate_level__"):
+                    inner.__quorate_level__(level)
+
+    @property
+    def is_named_as_store(self) -> bool:
+        """Whether clients take the machine for the store.
+
+        The name is not enough: a user's own `KeyValue` would get the store's commands, and might raise on every member.
+        """
+        could_wrap = self.method("encode_result") is not None and self.typed is None
+        return could_wrap and "KeyValue" in (self.declared_name, type(self._machine).__name__)
 
     @property
     def setup(self) -> "Callable[[int, bool], bytes | None] | None":

@@ -3,7 +3,9 @@
 import pytest
 
 from quorate import (
+    CommandRefused,
     Compacted,
+    Config,
     Item,
     KeyValue,
     LeaseExpired,
@@ -120,6 +122,32 @@ def test_wrapper_that_delegates_to_a_store_gets_only_its_clients_commands():
         cluster.propose(kv_commands.put(b"a", b"1"), T)
 
         assert cluster.machine("n1").commands == [kv_commands.put(b"a", b"1")]
+
+
+class Opaque:
+    """A wrapper that passes on only the methods that it names."""
+
+    def __init__(self):
+        self.store = KeyValue()
+        for name in ("apply", "read", "encode_result", "decode_result", "snapshot", "restore"):
+            setattr(self, name, getattr(self.store, name))
+
+
+@pytest.mark.parametrize("snapshot_entries", [3, 10_000])
+def test_store_in_an_opaque_wrapper_has_all_commands_from_level_8_and_replays_as_before(tmp_path, snapshot_entries):
+    wrapper = type("KeyValue", (Opaque,), {})
+    config = Config(snapshot_entries=snapshot_entries)
+    with LocalCluster(1, machine=wrapper, directory=tmp_path, config=config.replaced(feature_level=7)) as cluster:
+        cluster.put("visits", "1", timeout=T)
+        with pytest.raises(CommandRefused):
+            cluster.incr("visits", timeout=T)
+
+    for count in (2, 3, 4):
+        with LocalCluster(machine=wrapper, directory=tmp_path, config=config) as cluster:
+            until(lambda: cluster.status()[0].raft.feature_level == 8)
+            assert cluster.incr("visits", timeout=T) == count
+            cluster.put("pages/home", "", timeout=T)
+            assert cluster.delete_prefix("pages/", timeout=T) == 1
 
 
 def test_put_with_ttl_expires(cluster):

@@ -62,6 +62,19 @@ def test_wrapped_store_has_local_reads_and_ticks(start):
     until(lambda: tokens and member.get("token", T) == b"%d" % tokens[-1], "a tick has the token of the leader's jobs")
 
 
+def test_store_in_an_opaque_wrapper_has_ticks(start):
+    def create(self):
+        self.store = KeyValue()
+        for name in ("apply", "read", "watcher", "encode_result", "decode_result"):
+            setattr(self, name, getattr(self.store, name))
+
+    (member,) = start(1, type("KeyValue", (), {"__init__": create}))
+    ticks = []
+    member.every(0.1, name="job")(ticks.append)
+
+    until(lambda: len(ticks) > 2)
+
+
 @pytest.mark.contract("M10")
 def test_member_that_restarts_at_level_1_makes_calls_jobs_and_ticks_wait(tmp_path):
     peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3), 1)}

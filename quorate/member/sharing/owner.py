@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate.actors.client.deadline import Deadline
+from quorate.actors.machine import is_store
 from quorate.actors.runtime.alarm import Alarm
 from quorate.member.leadership import BaseJobs
 from quorate.raft.errors import RaftError
@@ -260,9 +261,9 @@ class Owner:
 
     @property
     def _store(self) -> Any:
-        """The member's store, or a machine that wraps one and passes its attributes on; otherwise None."""
+        """The member's store, or a machine that wraps one; otherwise None."""
         node = self.node
-        is_wrapper = node.store is None and hasattr(node.machine, "__quorate_level__")
+        is_wrapper = node.store is None and is_store(node.machine)
         return node.machine if is_wrapper else node.store
 
     def _look_for_schedules(self) -> None:
