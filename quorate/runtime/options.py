@@ -108,6 +108,13 @@ def path(text: str) -> Path:
     return Path(found)
 
 
+def data_path(text: str) -> Path:
+    """Parse the path of a data directory. 0.1.0 took a leading ~ literally, and that data must not be left behind."""
+    if text.startswith("~") and os.path.isdir(text):
+        raise Unreadable(f"an absolute path, since {os.path.abspath(text)} exists and may hold the data", text)
+    return path(text)
+
+
 def optional_path(text: str) -> Path | None:
     """Parse a path; None for an empty string."""
     return path(text) if text else None
@@ -305,7 +312,7 @@ MAX_MS = 3_600_000
 
 OPTIONS = (
     Option("name", member_id, None, "ID", "ID of this member. It never changes."),
-    Option("data-dir", path, None, "DIR", "Directory for all data of this member; created if it does not exist."),
+    Option("data-dir", data_path, None, "DIR", "Directory for all data of this member; created if it does not exist."),
     Option("listen", address, "127.0.0.1:7101", "HOST:PORT", "Address to listen on for other members."),
     Option(
         "client-listen",

@@ -221,6 +221,13 @@ def test_tilde_expands_to_the_home_directory(tmp_path, monkeypatch):
     texts = {"name": "n1", "data-dir": "~/data"}
     assert settle(gather(texts, {})).data_dir == tmp_path / "home" / "data"
 
+    monkeypatch.chdir(tmp_path)
+    literal = tmp_path / "~" / "data"
+    literal.mkdir(parents=True)
+    with pytest.raises(SettingsError, match="an absolute path, since .* may hold the data"):
+        settle(gather(texts, {}))
+    assert settle(gather(texts | {"data-dir": str(literal)}, {})).data_dir == literal
+
     with pytest.raises(SettingsError, match="there is no home directory ~nobody-here"):
         settle(gather(texts | {"data-dir": "~nobody-here/data"}, {}))
 
