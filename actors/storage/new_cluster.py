@@ -107,7 +107,7 @@ class NewCluster:
         content = saved if machine is None and has_store else with_numbers_skipped(saved, count, machine, floor)
         if not has_store:
             if self.snapshot.configuration.feature_level < STORE_LEVEL:
-                return content  # older releases must be able to read it
+                return content  # snapshots of that level have no section for the store
             looks_like_store = name == KeyValue.name or content is not saved
             if looks_like_store if machine is None else is_store(machine()):
                 return content

@@ -1,6 +1,6 @@
 """What the store derives from the keys of a work queue, whose layout `quorate.queues.stored` defines.
 
-Any client may write those keys, and those of release 0.3 do. So the index follows the writes, not the commands.
+Any client may write those keys, and the logs of release 0.3 do. So the index follows the writes, not the commands.
 Snapshots omit it. Every answer must therefore depend only on the current keys, whatever they hold and in whichever
 order they came.
 """

@@ -1,6 +1,6 @@
 """Resolves the commands and queries of `kv_queue_commands`.
 
-A command makes the writes that a client of release 0.3 makes with reads and transactions, so both can share a queue.
+A command makes the writes that release 0.3 made with transactions, so the jobs in its logs need no conversion.
 Only `ADD` is subject to the quota: workers must be able to drain a full store.
 """
 

@@ -10,7 +10,7 @@ from quorate import Config, KeyValue, LocalCluster, Machine, command, query
 from quorate.actors.storage.bootstrap import restore
 from quorate.errors import NeedsVersion
 from quorate.raft.features import RELEASE_LEVEL
-from tests.support.local_clusters import level, others
+from tests.support.local_clusters import below_the_minimum_level, level, others
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C12")
@@ -114,14 +114,8 @@ def test_all_at_once(tmp_path, members, machine, settings):
 @pytest.mark.parametrize("feature_level", [1, 4, 6])
 def test_data_of_earlier_levels(tmp_path, feature_level, settings):
     held = Config(feature_level=feature_level, **settings)
-    with LocalCluster(1, directory=tmp_path, config=held) as cluster:
+    with below_the_minimum_level(), LocalCluster(1, directory=tmp_path, config=held) as cluster:
         items = fill(cluster)
-    with LocalCluster(machine=Visits, directory=tmp_path, config=held) as cluster:
-        assert cluster.prefix("key", timeout=T).items == items
-        with pytest.raises(NeedsVersion):
-            Visits.on(cluster).visit()
-    with LocalCluster(directory=tmp_path, config=held) as cluster:
-        assert cluster.prefix("key").items == items
 
     with LocalCluster(machine=Visits, directory=tmp_path, config=Config(feature_level=RELEASE_LEVEL)) as cluster:
         assert Visits.on(cluster).visit(timeout=T) == 1

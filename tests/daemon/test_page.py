@@ -7,7 +7,6 @@ from selenium.webdriver.common.by import By
 
 from quorate import Machine, Queue, command
 from quorate.client.client import Client
-from quorate.raft.features import FEATURE_LEVEL, SCHEMA_LEVEL
 from tests.browser.browsers import browser, prefer, resize
 from tests.support.daemon_cluster import hand_over, trio
 from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
@@ -250,12 +249,9 @@ class Dice(Machine):
         return self.face
 
 
-@pytest.mark.parametrize(
-    ("faces", "level"), [("112", SCHEMA_LEVEL), ("123", FEATURE_LEVEL)], ids=["without healing", "without a majority"]
-)
-def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces, level):
-    three = trio(tmp_path, ("--feature-level", level))
-    for daemon, face in zip(three, faces, strict=True):
+def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages):
+    three = trio(tmp_path)
+    for daemon, face in zip(three, "123", strict=True):  # with a majority, they would heal
         closing(daemon).start(options=("--machine", f"{__name__}:Dice"), environment={"FACE": face})
     until(lambda: all(daemon.is_ready for daemon in three))
     endpoints = [daemon.client_address for daemon in three]
@@ -266,7 +262,7 @@ def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages, faces, le
     closing(Dice.client(endpoints)).roll(timeout=T)
 
     # These pages reach only their own member, so the follower's shows what that member itself reports.
-    for page, ids in [(leader, "n3")] if faces == "112" else [(leader, "n2 and n3"), (follower, "n2")]:
+    for page, ids in [(leader, "n2 and n3"), (follower, "n2")]:
         page.until("#verdict", f"Replicas have diverged: the state of {ids} differs")
         assert page.elements("#verdict.grave")
 

@@ -20,27 +20,16 @@ def put(daemon, value):
     assert done.wait() == 0
 
 
-def test_cli_commands_leave_no_sessions_once_the_feature_level_allows_closing(tmp_path, closing):
-    daemon = closing(bootstrapper(tmp_path, "--max-sessions", "3", "--feature-level", "1"))
-    ready(daemon.start(program=LATER))
+def test_cli_commands_leave_no_sessions(tmp_path, closing):
+    daemon = closing(bootstrapper(tmp_path, "--max-sessions", "3"))
+    ready(daemon.start())
     for number in range(4):
         put(daemon, str(number))
-    assert daemon.status["sessions"] == {"open": 4, "most": 10_000}, "older members know nothing of options"
-
-    daemon.stop()
-    ready(daemon.start(program=LATER, options=("--feature-level", "2", "--session-idle-ms", "0")))
-    until(lambda: daemon.status["sessions"]["most"] == 3, "are the limits in force")
-    with Client(daemon.client_address) as client:
-        client.put("k", "4")  # takes the place of those that were never closed
-        until(lambda: daemon.status["sessions"]["open"] == 3)
-    until(lambda: daemon.status["sessions"]["open"] == 2)
-    for number in range(3):
-        put(daemon, str(number))
-        until(lambda: daemon.status["sessions"]["open"] == 2)
+        until(lambda: daemon.status["sessions"]["open"] == 0)
 
     with Client(daemon.client_address) as client:
-        assert client.get("k") == b"2"
-        assert client.status()[0].node["sessions"] == {"open": 2, "most": 3}
+        assert client.get("k") == b"3"
+        assert client.status()[0].node["sessions"] == {"open": 0, "most": 3}
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from tests.support.waiting import T
 # A process that writes more than any pipe takes, then whether it is a terminal's.
 WRITES = """
 import os, sys
-from quorate import standard_error
+from quorate.cli import standard_error
 standard_error.TIMEOUT_S = 0.05
 standard_error.set_up()
 with open(os.devnull) as file:

@@ -131,8 +131,7 @@ def test_network_policy_admits_other_namespaces_only_to_the_client_port(everythi
     assert sources(everything["NetworkPolicy", "q-gateway"], "https") == SHOP
 
 
-@pytest.mark.parametrize(("level", "steps"), [(5, ["lease", "status"]), ("4", ["status"])])
-def test_helm_test_writes_unless_the_machine_has_no_store_beside_it(level, steps):
-    found = by_name(read(rendered({"settings": {"machine": "mine:Mine", "feature-level": level}})))
+def test_helm_test_writes_beside_any_machine():
+    found = by_name(read(rendered({"settings": {"machine": "mine:Mine"}})))
     pod = found["Job", "q-quorate-test"]["spec"]["template"]["spec"]
-    assert [each["args"][0] for each in (*pod.get("initContainers", ()), *pod["containers"])] == steps
+    assert [each["args"][0] for each in (*pod.get("initContainers", ()), *pod["containers"])] == ["lease", "status"]

@@ -325,7 +325,7 @@ def test_changes_below_level_5_have_no_details():
         member.__quorate_level__(5)
         member.apply(put(b"k", b"new"))
         assert [change[4] for change in ask(member, b"k", first, DETAILED).value[1]] == [None, True]
-        assert "upgrade every member" in ask(member, b"k", first, EVERYTHING).problem
+        assert "start a new watch" in ask(member, b"k", first, EVERYTHING).problem
         assert ask(member, b"k", first + 1, EVERYTHING).value[1] == [(first + 1, b"k", b"new", b"old", True)]
 
 

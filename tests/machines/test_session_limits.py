@@ -38,7 +38,7 @@ from quorate.raft.machines.session_table import (
     SessionLimits,
 )
 from quorate.transport_sim.world.machine import SnapshotMachine as Machine
-from tests.support.local_clusters import level
+from tests.support.local_clusters import below_the_minimum_level, level
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C5")
@@ -299,7 +299,10 @@ def test_status_reports_the_session_count():
 def with_a_log_of_level_1(directory, count, **limits):
     """Leave a cluster whose log has many commands at once from before level 2; return who tells which had no effect."""
     config = LOCAL_CONFIG.replaced(feature_level=1)
-    with LocalCluster(2, directory=directory, config=config, limits=SessionLimits(**limits)) as cluster:
+    with (
+        below_the_minimum_level(),
+        LocalCluster(2, directory=directory, config=config, limits=SessionLimits(**limits)) as cluster,
+    ):
         cluster.put("first", "", timeout=T)
         gevent.joinall(
             [gevent.spawn(cluster.put, str(number), "v", timeout=T) for number in range(count)], raise_error=True
@@ -314,7 +317,8 @@ def with_a_log_of_level_1(directory, count, **limits):
 def test_new_limits_do_not_affect_commands_applied_earlier(tmp_path):
     missing = with_a_log_of_level_1(tmp_path, 20)
     with LocalCluster(directory=tmp_path, limits=SessionLimits(window=1, sessions=1, idle_ms=0)) as cluster:
-        joined = cluster.add(timeout=T)
+        joined = "n3"
+        cluster.cluster.add_member(joined, timeout=T)
         until(lambda: cluster.status()[0].raft.feature_level >= 2)
         cluster.put("last", "", timeout=T)
         until(lambda: level(cluster))

@@ -4,6 +4,7 @@ from quorate.raft.config import Config
 from quorate.raft.driver.actor import Persisted, RaftActor, Tick
 from quorate.raft.driver.requests import Propose
 from quorate.raft.events.observer import ESSENTIAL
+from quorate.raft.features import MIN_LEVEL
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import AppendAccepted, PreVoteReply, VoteReply
 from quorate.raft.node import Node
@@ -64,7 +65,8 @@ class Stage:
     def __init__(self, voters="abc", restored=None, ports=None, witnesses=(), **settings):
         self.ports = Surroundings() if ports is None else ports
         config = Config(**{"commit_delay_ms": 0, **settings})
-        self.node = Node("a", Configuration(tuple(voters), witnesses=witnesses), config, restored, seed=1)
+        first = Configuration(tuple(voters), witnesses=witnesses, feature_level=MIN_LEVEL)
+        self.node = Node("a", first, config, restored, seed=1)
         ports = self.ports
         self.actor = RaftActor(self.node, *[ports] * 6, is_late=lambda: ports.late)
         self.replies = []

@@ -231,14 +231,11 @@ def test_members_do_not_run_validators():
         call(Divider(), "divide", {"shares": [{"parts": 0}]})
 
 
-@pytest.mark.parametrize(
-    ("cls", "level", "reason"), [(StrictDivider, 5, "stop_on_error"), (Divider, 4, "until every member runs")]
-)
-def test_command_with_validators_is_refused_if_an_exception_would_stop_the_members(cls, level, reason):
-    machine = cls()
-    machine.__quorate__.use_level(level)
+def test_command_with_validators_is_refused_if_an_exception_would_stop_the_members():
+    machine = StrictDivider()
+    machine.__quorate__.use_level(7)
 
-    with pytest.raises(Refused, match=f"validation of Share, .*{reason}"):
+    with pytest.raises(Refused, match="validation of Share, .*stop_on_error"):
         call(machine, "divide", {"shares": [{"parts": 0}]})
     with pytest.raises(Refused, match="validation of Patch"):
         call(machine, "patch", {})

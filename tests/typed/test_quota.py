@@ -158,7 +158,7 @@ def upgrade(shop):
 
 @pytest.mark.parametrize("shop", [AT_LEVEL_6], indirect=True)
 def test_state_that_is_too_large_at_the_upgrade_grows_until_a_quota_is_set(shop):
-    assert shop.submit(machine_quota.set_quota(QUOTA)).value == machine_quota.UNSUPPORTED
+    shop.submit(machine_quota.set_quota(QUOTA))  # has no effect at this level
     shop.call("stock", 0, 100, 1000)
     assert not is_full(shop)
     upgrade(shop)

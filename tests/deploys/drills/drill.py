@@ -1,5 +1,6 @@
 """The base of the workloads that follow a script on three members, without random steps."""
 
+from quorate.transport_sim.world.checker_state import InvariantError
 from tests.deploys.rollouts import MIXES, Releases
 from tests.workers.scripts import drawn
 
@@ -30,7 +31,8 @@ class Drill(Releases):
             (drill,) = service.workloads
             service.settle()
             drill._perform(script)
-        assert service.seen["writes"]
+        if not service.seen["writes"]:
+            raise InvariantError("T5", "no write succeeded")
 
     def _perform(self, script):
         script(self)

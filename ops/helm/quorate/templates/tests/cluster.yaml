@@ -4,10 +4,7 @@ is ready. The write is a lease of one second, which works beside any state machi
 */}}
 {{- $client := printf "%s-client" (include "quorate.name" .) }}
 {{- $steps := dict "containers" (list "status" "--cluster" "--require-ready" "--timeout=20") }}
-{{- /* A custom state machine has no store beside it below feature level 5. */}}
-{{- if or (not .Values.settings.machine) (ge (get .Values.settings "feature-level" | default 5 | int) 5) }}
 {{- $_ := set $steps "initContainers" (list "lease" "grant" "1" "--timeout=30") }}
-{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
