@@ -60,7 +60,7 @@ MOVING = (
     _in_book(
         "any other address in the log ends a changed one, though it may be older",
         "address in (entry.address, self._claimed(id))",
-        "address != self._bootstrapping.get(id)",
+        "address != NOWHERE",
     ),
     _in_book(
         "an old configuration without a member ends its changed entry",
