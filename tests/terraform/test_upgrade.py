@@ -1,4 +1,4 @@
-"""A deployment of an earlier release upgrades on mock AWS without replacing a member."""
+"""A deployment of the previous release upgrades on mock AWS without replacing a member."""
 
 import json
 import re
@@ -12,7 +12,6 @@ from tests.terraform.cluster import Cluster
 from tests.terraform.tools import program
 from tests.upgrade.releases import PREVIOUS, released
 
-# Every variable of that release.
 VARIABLES = """
 members       = { n1 = 1, n2 = 2, n3 = 3 }
 clients       = { ann = { key = "0123456789012345678901234567890123456789", roles = ["admin"] } }
@@ -29,7 +28,7 @@ BUNDLE = {
     for name in ("terraform_data.bundle", "terraform_data.bundle_sha256", "aws_s3_object.bundle")
 }
 MEMBER_PARTS = re.compile(r"\.(aws_instance|aws_ebs_volume|aws_volume_attachment|aws_subnet|aws_route\w*association)\.")
-ALARMS = "module.observability.aws_cloudwatch_metric_alarm.this"
+ALARM = ".aws_cloudwatch_metric_alarm."
 
 
 def plan(cluster):
@@ -54,7 +53,8 @@ def test_upgrade_replaces_only_the_bundle(tmp_path):
         with new.terraform.attached(provider=5):
             plans = [plan(new)]
         with new.terraform.attached(provider=6):
-            new.terraform.run("state", "rm", ALARMS)  # moto lacks the protocol that 6 uses for CloudWatch
+            alarms = [address for address in new.terraform.run("state", "list").splitlines() if ALARM in address]
+            new.terraform.run("state", "rm", *alarms)  # moto lacks the protocol that 6 uses for CloudWatch
             plans.append(plan(new))
 
     for actions in plans:
