@@ -25,8 +25,8 @@ from tests.terraform.tools import program
 HERE = CHECKOUT / "tests" / "machines_aws"
 MODULE = Path("ops/terraform/modules/cluster/machine")
 FETCHED = CHECKOUT / ".machines"
-RELEASE = FETCHED / "e54d83b"  # a checkout of the last release
-BUNDLES = {CHECKOUT: "bundle.tar", RELEASE: "e54d83b.tar"}
+RELEASE = FETCHED / "97b98d1c"  # a checkout of the last release
+BUNDLES = {CHECKOUT: "bundle.tar", RELEASE: "97b98d1c.tar"}
 IMAGE = "localhost/quorate-machine:bookworm"
 REGION, CLUSTER, DOMAIN = "us-east-1", "quorate", "quorate.internal"
 PORT = 5000
