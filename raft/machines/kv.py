@@ -5,7 +5,7 @@ range of keys, or wait for changes. `kv_queues` has the commands and queries for
 increment, and `kv_eviction` the keys that a cache uses.
 
 From feature level 5 on, every store counts revisions, and has puts with a TTL, range deletion and a quota. Below that
-level, or if it is never told the level because another machine wraps it, the store behaves as in release 0.1: it starts
+level, or if another machine contains it and does not tell it the level, the store behaves as in release 0.1: it starts
 counting at the first transaction or lease command, and until then its state and its snapshots are those of the earliest
 releases. A new cluster begins with a transaction, so its revisions count from the first write at any level.
 """
