@@ -9,6 +9,7 @@ from quorate import MemberFailed, NeedsVersion, QuorateError, UnknownCommand
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.raft.errors import ProposalRefused, StateDiffers
+from quorate.raft.features import MIN_LEVEL
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.state_digest import EVERY_MS
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -52,7 +53,7 @@ class Deploys(Workload):
         plan.compare_ms = EVERY_MS
         plan.config |= {"snapshot_entries": rng.pick((7, 10_000)), "snapshot_tail_entries": rng.pick((0, 1000))}
         if rng.happens(0.2) and len(plan.workloads) == 1:  # the others need the features of this release
-            plan.programs = dict.fromkeys(plan.ids, rng.pick((5, 6)))
+            plan.programs = dict.fromkeys(plan.ids, MIN_LEVEL)
 
     def __init__(self, service):
         super().__init__(service)
