@@ -49,7 +49,7 @@ BOARDS = 0.1
 MOVING = 0.3
 """Share of the runs with crashes in which machines may restart at another address."""
 MOVING_AT_BASE_LEVEL = 0.5
-"""Share of those that begin at the base level, where members trust fewer reports of addresses."""
+"""Share of those that begin with the oldest release, so that its directories also open at new addresses."""
 
 
 def draw_setting(

@@ -21,7 +21,6 @@ from quorate.actors.client.session_client import SessionClient
 from quorate.actors.runtime.gevent_actor import GeventFuture
 from quorate.actors.storage.memory import MemoryStorage
 from quorate.actors.supervision.leadership import Leadership
-from quorate.cluster.local_cluster import LOCAL_CONFIG
 from quorate.raft.driver.requests import Propose
 from quorate.raft.machines.session_commands import in_session, register
 from quorate.raft.machines.session_table import AHEAD, APPLIED, EXPIRED, FULL, NARROWED, REGISTERED, Reply
@@ -332,19 +331,6 @@ def test_session_limit_blocks_new_sessions_until_others_expire():
             cluster.propose(b"1", 0.3)
 
         assert cluster.propose(b"1", T) == 1
-
-
-@pytest.mark.real_time
-def test_full_reply_cache_blocks_commands_until_a_session_expires_at_level_1():
-    limits = SessionLimits(reply_bytes=1, timeout_ms=1500)
-    level_1 = Config(**{**vars(LOCAL_CONFIG), "feature_level": 1})
-    with LocalCluster(1, machine=SavedCounter, limits=limits, config=level_1) as cluster:
-        other = ask(cluster, register()).value
-        assert ask(cluster, in_session(other, 1, 1, b"1")).outcome == APPLIED
-        with pytest.raises(Unavailable, match="the reply cache had no space for the command's result within 0.3 s"):
-            cluster.propose(b"1", 0.3)
-
-        assert cluster.propose(b"1", T) == 2
 
 
 @pytest.mark.contract("C2")

@@ -178,7 +178,7 @@ class DaemonCluster(RealTime, Cluster):
                     return to
 
     def _transfer(self, to):
-        return self._admin.transfer(to, T)
+        return self._admin.cluster.transfer_leadership(to, timeout=T)
 
     def add(self, *, learner=False):
         assert len(self._daemons) < MAXIMUM
@@ -191,7 +191,7 @@ class DaemonCluster(RealTime, Cluster):
         return daemon.id
 
     def change(self, *changes):
-        self._admin.change(*changes, timeout=T)
+        self._admin.cluster.change_members(*changes, timeout=T)
 
     def lose_disk(self, id):
         shutil.rmtree(self._daemons[id].data)

@@ -65,8 +65,6 @@ schedule end with a 0. The statsd daemon repeats a gauge's last value forever un
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
-<a id="embedded-clusters"></a>
-
 ## Local clusters
 
 ```python

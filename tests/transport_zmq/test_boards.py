@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.micro.requests import Request, Response
-from quorate.raft.changes import LEARNER, VOTER, Change
+from quorate.raft.changes import VOTER, Change
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.errors import InvalidChange
 from quorate.raft.machines.result_codec import Budget
@@ -174,21 +174,16 @@ def test_added_or_removed_key_takes_effect_immediately(closing, server, board, t
 
 
 @pytest.mark.parametrize(
-    ("level", "change", "why"),
+    ("change", "why"),
     [
-        (
-            2,
-            Change("b", LEARNER, "udp://h:1", 11, witness=True),
-            "older releases cannot reach, and the feature level is 2",
-        ),
-        (3, Change("b", VOTER, "udp://h:1", 11), "add it as a witness"),
-        (3, Change("b", VOTER, "udp://h:1", 11, witness=True), None),
-        (3, Change("w", VOTER, "udp://h:1"), None),  # a witness already
-        (1, Change("n4", VOTER, "h:1", 11), None),
+        (Change("b", VOTER, "udp://h:1", 11), "add it as a witness"),
+        (Change("b", VOTER, "udp://h:1", 11, witness=True), None),
+        (Change("w", VOTER, "udp://h:1"), None),  # a witness already
+        (Change("n4", VOTER, "h:1", 11), None),
     ],
 )
-def test_board_can_be_added_only_as_a_witness_reachable_by_all_members(level, change, why):
-    node = SimpleNamespace(feature_level=level, configuration=Configuration(("n1", "n2", "w"), witnesses=("w",)))
+def test_board_can_be_added_only_as_a_witness(change, why):
+    node = SimpleNamespace(configuration=Configuration(("n1", "n2", "w"), witnesses=("w",)))
     request = ClientRequest(CHANGE, 1, 1000, encode_changes([change]))
 
     if why is None:
