@@ -304,9 +304,7 @@ class Deploys(Workload):
         for error in self.refusals.values():
             if not isinstance(error, SchemaDiffers | ReplayDiffers):
                 raise InvariantError("T5", f"a deploy makes a replica diverge: {error}")
-            # Entries from before the first schema are guarded by their results alone, and those name the command.
-            is_early = self.is_old and isinstance(error, ReplayDiffers) and edit.kind != BEHAVIOUR
-            if not (edit.subject in str(error) or (is_early and "the result of" in str(error))):
+            if edit.subject not in str(error):
                 raise InvariantError("T4", f"a refusal does not name {edit.subject}, which was edited: {error}")
             if edit.kind == SAFE and not (is_used or (name == "rollback" and self.unanswered)):
                 raise InvariantError("T4", f"an edit that needs no declaration is refused: {error}")
