@@ -6,13 +6,13 @@ previous level. A leader raises the level once all members that have joined supp
 at once to the level that its bootstrapping members share. The new level takes effect when it is committed, and is never
 lowered: from then on the log may hold entries that older releases do not understand.
 
+A node therefore never stores a log at a level that it does not support. It refuses to start if it finds such a level in
+its storage, and if it receives one, it stops before writing any of that data to disk.
+
 Servers serve only from `MIN_LEVEL` on. A log below it is new, or comes from an earlier release. Its leader raises it
 without the members that are absent, and through the log like any other rise: no member knows by itself which of its
 stored entries are committed, so none could convert its own directory. A voter that is present, but pins or holds a
 lower level, gets the leadership instead. The previous release can serve there, and this one says why it cannot.
-
-A node therefore never stores a log at a level that it does not support. It refuses to start if it finds such a level in
-its storage, and if it receives one, it stops before writing any of that data to disk.
 """
 
 from . import errors
