@@ -54,7 +54,7 @@ def test_members_keep_serving_while_snapshots_fail_and_compact_afterwards(storag
 
 
 @pytest.mark.parametrize("storage", [MODEL, REAL])
-@pytest.mark.long
+@pytest.mark.extended
 def test_no_violation_with_random_faults_and_failing_snapshots(storage):
     failed = taken = 0
     for seed in range(8):

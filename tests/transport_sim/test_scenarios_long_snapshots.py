@@ -61,7 +61,7 @@ def snapshots(cluster, ids):
 
 
 @pytest.mark.parametrize(("nodes", "seed", "growth_percent"), [(3, 0, 0), (3, 1, 0), (3, 1, 50)])
-@pytest.mark.long
+@pytest.mark.extended
 def test_long_snapshots_cost_no_election_timeout(nodes, seed, growth_percent):
     with Scenario(nodes, seed=seed, snapshot_growth_percent=growth_percent, **SETTINGS) as cluster:
         ids = [f"n{number}" for number in range(1, nodes + 1)]
@@ -83,7 +83,7 @@ def test_long_snapshots_cost_no_election_timeout(nodes, seed, growth_percent):
         assert writer.longest_ms < SHORT_TIMEOUT_MS, "no member was missed"
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_long_snapshots_are_taken_while_a_voter_is_down():
     with Scenario(3, **SETTINGS) as cluster:
         cluster.elect("n1")
@@ -111,7 +111,7 @@ def test_leader_that_crashes_during_a_snapshot_is_replaced():
         cluster.slow_snapshots("n1", 0)
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_no_violation_with_random_faults_and_long_snapshots():
     long = 0
     for seed in range(10):

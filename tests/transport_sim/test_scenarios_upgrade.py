@@ -138,7 +138,7 @@ def test_random_runs_upgrade_their_members():
     )
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_mixed_version_runs_never_disable_syncs():
     # Whose program is too old stops. Seed 81005: with its disk it would lose the incarnation that it was added by.
     for seed in range(2_000):

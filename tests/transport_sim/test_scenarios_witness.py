@@ -50,7 +50,7 @@ def lose_at(events, victim, seed, slow, writes=6):
 @pytest.mark.contract("M8")
 @pytest.mark.parametrize("victim", ["n1", "n2", "n3"])
 @pytest.mark.parametrize("slow", SLOW_DISKS, ids=lambda slow: "slow: " + (" ".join(slow) or "none"))
-@pytest.mark.long
+@pytest.mark.extended
 def test_normal_mode_survives_the_permanent_loss_of_any_member_at_any_time(victim, slow):
     events = 0
     while lose_at(events, victim, 1 + events % 3, slow):
@@ -136,7 +136,7 @@ def test_normal_mode_resumes_once_the_other_full_member_catches_up():
 
 
 @pytest.mark.contract("M8")
-@pytest.mark.long
+@pytest.mark.extended
 def test_leader_loss_is_survivable_as_soon_as_normal_mode_resumes():
     """After each event since the other full member came back, if only the mode is normal."""
     normal = 0
@@ -157,7 +157,7 @@ def test_leader_loss_is_survivable_as_soon_as_normal_mode_resumes():
 
 
 @pytest.mark.contract("M8")
-@pytest.mark.long
+@pytest.mark.extended
 def test_new_leader_stays_degraded_until_another_full_voter_catches_up():
     """What n1 and the witness acknowledged is new to n2, and n1 crashes and leads again; only then n2 is heard."""
     normal = 0
@@ -192,7 +192,7 @@ CHANGES = {
 
 @pytest.mark.contract("M8", "M1")
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.long
+@pytest.mark.extended
 def test_joint_change_with_witnesses_survives_a_crash_at_any_point(change):
     joint = 0
     for events in range(1, 70, 2):
@@ -232,7 +232,7 @@ def is_blocked(seed):
 
 
 @pytest.mark.contract("M8")
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.parametrize("runs", [30, pytest.param(100, marks=pytest.mark.extended)])
 def test_witness_modes_prevent_a_fast_witness_from_blocking_elections(runs, monkeypatch):
     seeds = range(runs)

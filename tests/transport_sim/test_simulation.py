@@ -40,7 +40,7 @@ def test_calm_profile_injects_no_disruptive_faults(seed):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.long
+@pytest.mark.extended
 def test_any_single_kind_of_fault_is_survived(kind):
     assert Simulation(1, faults=(kind,), seconds=5, climate="hostile").run().violation is None
 

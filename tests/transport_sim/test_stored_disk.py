@@ -263,7 +263,7 @@ def test_snapshots_are_saved_read_received_and_installed():
 
 
 @pytest.mark.contract("D1")
-@pytest.mark.long
+@pytest.mark.extended
 def test_bit_rot_is_reported_or_harmless():
     seen = Counter()
     for number in range(60):
@@ -417,7 +417,7 @@ def found(monkeypatch):
 
 
 @pytest.mark.contract("D1", "D3", "D5")
-@pytest.mark.long
+@pytest.mark.extended
 def test_no_violation_on_the_real_storage(found):
     faults = Counter()
     seeds = iter(range(30))
@@ -429,7 +429,7 @@ def test_no_violation_on_the_real_storage(found):
         faults += result.faults
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_one_run_in_four_uses_the_real_storage():
     drawn = {seed: Simulation(seed, nodes=3, seconds=1).cluster.setting for seed in range(200)}
     assert 30 < sum(setting.storage == "real" for setting in drawn.values()) < 70
@@ -480,7 +480,7 @@ def test_member_without_snapshot_space_votes_and_catches_up_later(seed, monkeypa
 
 
 @pytest.mark.contract("M6")
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.recorded_seed
 def test_members_with_corrupt_disks_on_the_real_storage_are_replaced():
     def replaces_one(seed):
@@ -490,7 +490,7 @@ def test_members_with_corrupt_disks_on_the_real_storage_are_replaced():
     first_seed(replaces_one, range(60), record="a corrupt disk is replaced")
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_checker_follows_a_disk_that_falls_back_from_an_unfinished_install(monkeypatch):
     fallbacks, fell_back = [], Durability.fell_back
     monkeypatch.setattr(Durability, "fell_back", lambda *args: fallbacks.append(fell_back(*args)))

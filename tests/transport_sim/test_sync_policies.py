@@ -145,7 +145,7 @@ def test_member_stops_if_its_snapshot_contains_a_lost_write():
         assert cluster.node(cluster.leader()).log.last_index < cluster.node("n1").log.base_index
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_member_may_refuse_an_edited_class_after_a_committed_write_was_lost(monkeypatch):
     forked, may_refuse, start_mistake = [], Deploys._may_refuse, Deploys._start_mistake
 
@@ -423,7 +423,7 @@ def test_sync_policies_are_drawn_in_the_configured_proportions():
 
 
 @pytest.mark.parametrize("kind", ["interval", "always", "never"])
-@pytest.mark.long
+@pytest.mark.extended
 def test_drawn_and_explicit_sync_policies_give_the_same_run(kind):
     seed = next(seed for seed in range(500) if Simulation(seed, 3).cluster.setting.policy.text.startswith(kind))
     lines = []
@@ -463,7 +463,7 @@ def test_interval_sync_has_no_violation_under_random_process_crashes(seed):
     assert result.lost is None
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_interval_sync_bounds_data_loss_under_random_power_losses():
     losses = lost = 0
     for seed in range(30):
@@ -475,7 +475,7 @@ def test_interval_sync_bounds_data_loss_under_random_power_losses():
     assert 0 < lost < 15
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_interval_sync_bounds_data_loss_on_the_real_storage():
     losses = lost = 0
     for seed in range(16):
@@ -487,7 +487,7 @@ def test_interval_sync_bounds_data_loss_on_the_real_storage():
 
 
 @pytest.mark.parametrize("storage", ["model", "real"])
-@pytest.mark.long
+@pytest.mark.extended
 def test_interval_is_drawn_for_either_storage_and_shown_in_the_replay_command(storage):
     for seed in itertools.count():
         simulation = Simulation(seed, nodes=3, seconds=1)
@@ -500,7 +500,7 @@ def test_interval_is_drawn_for_either_storage_and_shown_in_the_replay_command(st
         Simulation(seed, storage="real", sync="never")
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_random_crashes_of_no_sync_members_lose_no_committed_entry():
     lost = 0
     for seed in range(20):

@@ -102,7 +102,7 @@ def changes_of_heap(work):
     return [abs(after - before) for before, after in pairwise(blocks)]
 
 
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.parametrize("shape", SHAPES)
 def test_no_step_handles_the_whole_state(shape, monkeypatch):
     monkeypatch.setattr(streams, "WINDOW_BYTES", 1000)

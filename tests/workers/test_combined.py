@@ -18,7 +18,7 @@ from tests.workers.workers import Workers
 from tests.workloads import WORKLOADS, seen_in
 
 
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.contract("T4", "H10", "H11", "M18", "Q1", "Q2", "Q3")
 def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_deploy():
     def has_everything(run):
@@ -35,7 +35,7 @@ def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_depl
     assert any(map(has_everything, runs))
 
 
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_all_workloads_together(seed):
     # Each of these needs the machine or the hosts to itself.
@@ -44,14 +44,14 @@ def test_all_workloads_together(seed):
     ServiceRun(seed, 3, seconds=3, workloads=workloads).run().check()
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_members_come_and_go_under_busy_workers():
     seen = seen_in(range(8), Workers, Calls, Jobs, Lives)
 
     assert {"leaves", "voter-promoted", "a worker is killed", "local reads of a copy"} <= set(seen)
 
 
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.recorded_seed
 def test_bug_in_the_assembly_is_found_and_its_seed_shrinks():
     load_node = assembly._load_node

@@ -16,7 +16,7 @@ from quorate.raft.machines.kv_commands import get
 from quorate.transport_sim.traces.reading import opened
 from quorate.transport_sim.traces.recording import STATE, trace_file
 
-pytestmark = pytest.mark.long  # its tests share five recorded runs
+pytestmark = pytest.mark.extended  # its tests share five recorded runs
 
 ROOT = Path(__file__).resolve().parents[3]
 DOCUMENT = ROOT / "docs" / "trace.md"
@@ -66,7 +66,7 @@ def runs(tmp_path_factory, emitted):
     return found
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_run_is_the_same_without_recording_and_in_another_process(runs):
     environment = {**os.environ, "PYTHONHASHSEED": "random", "PYTHONPATH": str(ROOT)}
     printed = subprocess.check_output([sys.executable, "-c", RUN_WITHOUT_A_TRACE], env=environment)
@@ -91,7 +91,7 @@ def ask(client):
     yield client.call(get(b"key"))
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_runs_emit_exactly_the_documented_events(runs):
     wanted = set(described()) - {"violation"}
     seen = {event["event"] for *_, events, end in runs for event in [*events, end]}
@@ -200,7 +200,7 @@ def test_recorded_decisions_match_the_run_and_precede_their_faults(runs):
                 assert (before["event"], before["kind"], before["key"]) == ("decision", event["fault"], event["key"])
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_lines_round_trip_through_json(runs, emitted):
     for seed, (_, _, path, *_) in zip(SEEDS, runs, strict=True):
         assert [json.loads(text) for text in path.read_text(encoding="utf-8").splitlines()] == emitted[seed]
