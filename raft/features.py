@@ -39,6 +39,9 @@ SCHEMA_LEVEL = 6
 RELEASE_LEVEL = 7
 """The first level at which the log says which code applies a typed machine's entries."""
 
+TRANSACTION_LEVEL = 8
+"""The first level at which a typed machine's command takes effect completely or not at all."""
+
 HIGHEST_LEVEL = 10_000
 
 
