@@ -1,0 +1,1 @@
+"""Runs each command and query as a transaction."""

@@ -1,0 +1,110 @@
+"""Keeps the items of a large set in order, so that no single operation has to sort them."""
+
+from __future__ import annotations
+
+import heapq
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from operator import itemgetter
+from typing import Any
+
+from .set_order import can_change, sort_key
+
+_BLOCK = 512  # a block with twice as many items is split
+_NATURAL = (str, int, bytes)  # `<` orders items of one of these types as their keys would
+_last = itemgetter(-1)
+
+
+def in_order(items: Iterable[Any]) -> list[Any]:
+    """Return the items, sorted."""
+    ordered = list(items)
+    if len(ordered) > 1:
+        ordered.sort(key=None if _natural_type(ordered) else sort_key)
+    return ordered
+
+
+def _natural_type(items: list[Any]) -> type | None:
+    """Return the type of all the items, if they have the same one and need no keys."""
+    types = set(map(type, items))
+    return cls if len(types) == 1 and (cls := types.pop()) in _NATURAL else None
+
+
+class SetIndex:
+    """Distinct items, sorted in short blocks. Keys are computed when needed, since they are larger than the items."""
+
+    __slots__ = ("_blocks", "_mutable", "_natural")
+
+    def __init__(self, items: list[Any]) -> None:
+        self._natural = _natural_type(items)
+        self._mutable: dict[Any, Any] = {}  # items whose keys can change, which are sorted for each iteration
+        ordered = iter(sorted(items) if self._natural else self._sort_immutable(items))
+        self._blocks: list[list[Any]] = []  # none is empty
+        while block := list(islice(ordered, _BLOCK)):
+            self._blocks.append(block)
+
+    def _sort_immutable(self, items: list[Any]) -> Iterable[Any]:
+        pairs = []
+        for item in items:
+            if can_change(key := sort_key(item)):
+                self._mutable[item] = item
+            else:
+                pairs.append((key, item))
+        pairs.sort(key=itemgetter(0))
+        return map(_last, pairs)
+
+    def __iter__(self) -> Iterator[Any]:
+        immutable = chain.from_iterable(self._blocks)
+        if self._mutable:
+            return iter(heapq.merge(immutable, in_order(self._mutable), key=sort_key))
+        return immutable
+
+    def insert(self, item: Any) -> None:
+        """Add an item that is absent."""
+        if type(item) is not self._natural:
+            if can_change(sort_key(item)):
+                self._mutable[item] = item
+                return
+            self._natural = None
+        if not self._blocks:
+            self._blocks.append([item])
+            return
+        number, at = self._locate(item)
+        block = self._blocks[number]
+        block.insert(at, item)
+        if len(block) >= 2 * _BLOCK:
+            self._blocks.insert(number + 1, block[_BLOCK:])
+            del block[_BLOCK:]
+
+    def delete(self, item: Any) -> Any:
+        """Remove and return the item that equals the given one."""
+        if self._mutable and item in self._mutable:
+            return self._mutable.pop(item)
+        number, at = (0, 0) if self._blocks[0][0] is item else self._find(item)
+        block = self._blocks[number]
+        stored = block.pop(at)
+        if not block:
+            del self._blocks[number]
+        return stored
+
+    def _locate(self, item: Any) -> tuple[int, int]:
+        """Return the block and the position in it where an item belongs."""
+        blocks = self._blocks
+        last = len(blocks) - 1
+        if type(item) is self._natural:
+            number = bisect_left(blocks, item, 0, last, key=_last)
+            return number, bisect_left(blocks[number], item)
+        key = sort_key(item)
+        number = bisect_left(blocks, key, 0, last, key=lambda block: sort_key(block[-1]))
+        return number, bisect_left(blocks[number], key, key=sort_key)
+
+    def _find(self, item: Any) -> tuple[int, int]:
+        number, at = self._locate(item)
+        if self._blocks[number][at : at + 1] == [item]:
+            return number, at
+        # Keys and equality disagree: there are several NaNs, or the class defines `__eq__`.
+        wanted = {item}
+        for number, block in enumerate(self._blocks):
+            if not wanted.isdisjoint(block):
+                return number, [each in wanted for each in block].index(True)
+        raise KeyError(item)
