@@ -19,7 +19,9 @@ from zoneinfo import ZoneInfo
 import pytest
 from pydantic import BaseModel, HttpUrl
 
+from quorate.actors.runtime.slices import steps
 from quorate.typed.transactions import set_index
+from quorate.typed.transactions.set_order import sort_key
 from quorate.typed.transactions.sets import MAX_UNINDEXED, SortedFrozenSet, SortedSet
 
 Color = Enum("Color", "RED BLUE")
@@ -222,3 +224,20 @@ def test_unsupported_values_do_not_break_sorting():
     assert len(list(ours)) == 99 + len(strange)
     ours.difference_update(strange)
     assert list(ours) == list(range(99))
+
+
+@pytest.mark.parametrize("cls", [SortedSet, SortedFrozenSet])
+@pytest.mark.parametrize("make", [str, lambda number: (number % 7, str(number))])
+def test_large_set_is_sorted_in_slices(cls, make, monkeypatch):
+    plain, built, keys = set(map(make, range(3000))), [], [0]
+
+    def counted(item):
+        keys[-1] += 1
+        return sort_key(item)
+
+    monkeypatch.setattr(set_index, "sort_key", counted)
+    for _ in steps(lambda: built.append(cls(plain)), lambda: lambda: True, run_items=100):
+        keys.append(0)
+    assert len(keys) > 30
+    assert max(keys) <= 100
+    assert list(built[0]) == sorted(plain)

@@ -9,8 +9,11 @@ from itertools import chain, islice
 from operator import itemgetter
 from typing import Any
 
-from .set_order import can_change, sort_key
+from quorate.actors.runtime.slices import can_pause, in_runs, pause
 
+from .set_order import Key, can_change, sort_key
+
+MAX_UNSLICED = 2000  # items
 _BLOCK = 512  # a block with twice as many items is split
 _NATURAL = (str, int, bytes)  # `<` orders items of one of these types as their keys would
 _last = itemgetter(-1)
@@ -24,10 +27,17 @@ def in_order(items: Iterable[Any]) -> list[Any]:
     return ordered
 
 
-def _natural_type(items: list[Any]) -> type | None:
+def _natural_type(items: Iterable[Any]) -> type | None:
     """Return the type of all the items, if they have the same one and need no keys."""
     types = set(map(type, items))
     return cls if len(types) == 1 and (cls := types.pop()) in _NATURAL else None
+
+
+def _drained(rows: list[Any]) -> Iterator[Any]:
+    """Remove and yield the rows one by one, since freeing all keys at the end would be one long step."""
+    rows.reverse()
+    while rows:
+        yield rows.pop()
 
 
 class SetIndex:
@@ -35,23 +45,40 @@ class SetIndex:
 
     __slots__ = ("_blocks", "_mutable", "_natural")
 
-    def __init__(self, items: list[Any]) -> None:
-        self._natural = _natural_type(items)
+    def __init__(self, items: Iterable[Any], count: int) -> None:
+        """Sort `count` items. If they are many, this may pause."""
         self._mutable: dict[Any, Any] = {}  # items whose keys can change, which are sorted for each iteration
-        ordered = iter(sorted(items) if self._natural else self._sort_immutable(items))
         self._blocks: list[list[Any]] = []  # none is empty
+        if count > MAX_UNSLICED and can_pause():
+            self._fill_in_slices(items)
+            return
+        listed = list(items)
+        self._natural = _natural_type(listed)
+        ordered = iter(sorted(listed)) if self._natural else map(_last, self._sorted_rows(listed))
         while block := list(islice(ordered, _BLOCK)):
             self._blocks.append(block)
 
-    def _sort_immutable(self, items: list[Any]) -> Iterable[Any]:
-        pairs = []
+    def _fill_in_slices(self, items: Iterable[Any]) -> None:
+        runs = list(in_runs(items))
+        self._natural = _natural_type(chain.from_iterable(in_runs(chain.from_iterable(runs))))
+        merging = []
+        while runs:
+            run = runs.pop()
+            merging.append(_drained(sorted(run) if self._natural else self._sorted_rows(run)))
+            pause()
+        merged = heapq.merge(*merging)
+        self._blocks += in_runs(merged if self._natural else map(_last, merged), _BLOCK)
+
+    def _sorted_rows(self, items: list[Any]) -> list[tuple[Key, int, Any]]:
+        """Set the mutable items aside, and sort the others. Ids keep items with equal keys from being compared."""
+        rows = []
         for item in items:
             if can_change(key := sort_key(item)):
                 self._mutable[item] = item
             else:
-                pairs.append((key, item))
-        pairs.sort(key=itemgetter(0))
-        return map(_last, pairs)
+                rows.append((key, id(item), item))
+        rows.sort(key=itemgetter(0))
+        return rows
 
     def __iter__(self) -> Iterator[Any]:
         immutable = chain.from_iterable(self._blocks)
