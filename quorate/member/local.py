@@ -156,13 +156,15 @@ class _TypedQuery(LocalQuery):
         self._declared = declared
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        if self._declared.checks:
+            args, kwargs = self._declared.checked(args, kwargs)
         request = self._declared.encode(args, kwargs)  # not `self.encode`: an extra call slows a read measurably
         node = self.state.node()
         answer = node.state_lock.read(self.answer, node, request)
         return self._declared.answer(answer)
 
     def encode(self, /, *args: Any, **kwargs: Any) -> bytes:
-        return self._declared.encode(args, kwargs)
+        return self._declared.encode(*self._declared.checked(args, kwargs))
 
     def answer(self, node: Replica, request: bytes) -> Any:
         return node.reader.read(request)

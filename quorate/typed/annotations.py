@@ -22,7 +22,7 @@ from typing import Annotated, Any, ForwardRef, Literal, NamedTuple, TypeVar, Uni
 from quorate.raft.features import FEATURE_LEVEL, RELEASE_LEVEL
 
 from .aliases import is_alias, value_of
-from .bounds import Bounds, bounds_in
+from .checks.bounds import Bounds, bounds_in
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .errors import UNDEFINED, InvalidMachine, undefined_name_error
 from .kinds import Composite, Kind, reachable
@@ -32,7 +32,7 @@ from .type_names import written
 
 NONE = type(None)
 
-_UNIONS = (Union, types.UnionType)
+UNIONS = (Union, types.UnionType)
 _MANY = (list, set, frozenset, deque)
 _DICTS = (dict, OrderedDict, defaultdict, Counter)
 _COLLECTIONS = (*_MANY, *_DICTS, tuple, abc.Sequence, abc.MutableSequence, abc.Mapping, abc.MutableMapping)
@@ -50,7 +50,6 @@ _PYDANTIC: dict[str, Any] = {
     "EmailStr": str,
     "JsonValue": Any,
 }
-_ZONES = {"AwareDatetime": {"timezone": "aware"}, "NaiveDatetime": {"timezone": "naive"}}
 
 _EXAMPLES: dict[type, str] = {
     dict: "dict[str, int]",
@@ -119,12 +118,24 @@ def _layers(annotation: Any) -> Iterator[Any]:
         origin, parts = get_origin(annotation), get_args(annotation)
         if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
             annotation = parts[0]
-        elif origin in _UNIONS and len(parts) == 2 and NONE in parts:
+        elif origin in UNIONS and len(parts) == 2 and NONE in parts:
             annotation = parts[parts[0] is NONE]
         elif is_alias(annotation) and _name_in(annotation, "pydantic") not in _PYDANTIC:
             annotation = value_of(annotation)
         else:
             return
+
+
+def unwrapped(annotation: Any) -> tuple[Any, tuple[Any, ...]] | None:
+    """Return the annotation inside a wrapper, with the wrapper's metadata; None if the annotation wraps nothing."""
+    origin, parts = get_origin(annotation), get_args(annotation)
+    if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
+        return parts[0], parts[1:]
+    if hasattr(annotation, "__supertype__"):  # NewType
+        return annotation.__supertype__, ()
+    if (name := _name_in(annotation, "pydantic")) in _PYDANTIC:
+        return _PYDANTIC[name], (annotation,) if isinstance(annotation, type) else ()
+    return (value_of(annotation), ()) if is_alias(annotation) else None
 
 
 def _name_in(annotation: Any, *packages: str) -> str:
@@ -219,21 +230,17 @@ class Kinds:
         text = written(annotation)
         if not is_whole and marks_of(annotation):
             raise InvalidMachine(f"Since in {text} marks only a part of a value; apply Since to the whole annotation")
-        if origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS:
-            return _bounded(self.of(parts[0], is_whole), bounds_in(parts[1:]))
-        if hasattr(annotation, "__supertype__"):  # NewType
-            return self.of(annotation.__supertype__, False)
-        if (name := _name_in(annotation, "pydantic")) in _PYDANTIC:
-            return _bounded(self.of(_PYDANTIC[name]), _ZONES.get(name, {}))
-        if is_alias(annotation):
-            if origin is not None and self._level < RELEASE_LEVEL:
+        if (layer := unwrapped(annotation)) is not None:
+            if is_alias(annotation) and origin is not None and self._level < RELEASE_LEVEL:
                 raise _unsupported_type_error(annotation)
-            return self.of(value_of(annotation), is_whole)
+            inner, metadata = layer
+            is_new_type = origin is None and hasattr(annotation, "__supertype__")
+            return _bounded(self.of(inner, is_whole and not is_new_type), bounds_in(metadata))
         if annotation is None:
             annotation = NONE
         if annotation in (Any, object):
             return Natural()
-        if origin in _UNIONS:
+        if origin in UNIONS:
             others = [part for part in parts if part is not NONE]
             return _union(text, [self.of(part, is_whole and len(others) == 1) for part in others], NONE in parts)
         if origin is Literal and {NONE, bool, int, str, bytes}.issuperset(map(type, parts)):
@@ -362,11 +369,11 @@ def _inherited(cls: type) -> dict[str, Any]:
     return annotations
 
 
-def _with_bounds(annotation: Any, field: Any) -> Any:
-    """Put back the bounds that pydantic has moved from an annotation to its field."""
+def _with_metadata(annotation: Any, field: Any) -> Any:
+    """Put back the bounds and validators that pydantic has moved from an annotation to its field."""
     metadata = getattr(field, "metadata", [])
     # As a list, they bypass the cache of `Annotated`, which may return a union in another order.
-    return Annotated[annotation, list(metadata)] if bounds_in(metadata) else annotation
+    return Annotated[annotation, list(metadata)] if metadata else annotation
 
 
 def _constant(value: Any) -> Callable[[], Any]:
@@ -380,7 +387,7 @@ def _dataclass(cls: Any) -> tuple[Named, list[_Member]]:
     for field in dataclasses.fields(cls):
         default = None if field.default is dataclasses.MISSING else _constant(field.default)
         factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
-        annotation = _with_bounds(annotations[field.name], getattr(cls, "__pydantic_fields__", {}).get(field.name))
+        annotation = _with_metadata(annotations[field.name], getattr(cls, "__pydantic_fields__", {}).get(field.name))
         members.append((field.name, annotation, factory or default, factory in (None, *_COLLECTIONS)))
         has_defaults = has_defaults and (factory is not None or default is not None or not field.init)
     is_value = cls.__dataclass_params__.frozen and cls.__dataclass_params__.eq
@@ -423,7 +430,9 @@ def _model(cls: Any) -> tuple[Named, list[_Member]]:
         marks = [extra for extra in field.metadata if isinstance(extra, Since | Was)]
         annotation = Annotated[field.annotation, *marks] if marks else field.annotation
         default = None if field.is_required() else partial(field.get_default, call_default_factory=True)
-        members.append((name, _with_bounds(annotation, field), default, field.default_factory in (None, *_COLLECTIONS)))
+        members.append(
+            (name, _with_metadata(annotation, field), default, field.default_factory in (None, *_COLLECTIONS))
+        )
     has_defaults = all(member[2] is not None for member in members)
     return Models(cls, cls if has_defaults else None, not cls.model_config.get("frozen")), members
 
@@ -434,6 +443,11 @@ _RECORDS: list[tuple[Callable[[Any], bool], Callable[[Any], tuple[Named, list[_M
     (lambda cls: issubclass(cls, dict) and hasattr(cls, "__required_keys__"), _typed_dict),
     (lambda cls: hasattr(cls, "__pydantic_complete__") and hasattr(cls, "model_fields_set"), _model),
 ]
+
+
+def members_of(cls: type) -> list[_Member] | None:
+    """Return the fields of a record class; None for any other class."""
+    return next((describe(cls)[1] for recognizes, describe in _RECORDS if recognizes(cls)), None)
 
 
 def in_place(place: str, make: Callable[[], Kind]) -> Kind:

@@ -20,6 +20,7 @@ from .packing import pack, pack_refusal
 REFUSED = "refused"  # details: the error's class, its message and, in encoding 2, its attributes
 TOO_EARLY = "version"  # details: the required version and the active one
 UNKNOWN = "unknown"  # detail: the offending argument; empty if the command itself is unknown
+WRONG_ARGUMENT = "argument"  # detail: which declared check has failed; only in the answer to `CHECK`
 UNFIT = "result"  # detail: what is wrong with the result; the command was applied
 RAISED = "raised"  # a detail of `UNFIT`, not a code: 0.1.0 clients read unknown codes as "nothing was changed"
 

@@ -169,6 +169,8 @@ class _RealMethod(_Method):
         is then sent again in an older form, if it has one, or else after `_wait_for_code`.
         """
         declared = self._declared
+        if declared.checks:
+            args, kwargs = declared.checked(args, kwargs)
         while True:
             sent_s = self._now_s()
             try:
@@ -320,6 +322,7 @@ class AsyncCalls(_Calls):
 class _SimulatedMethod(_Method):
     def _send(self, send: Callable[..., Any], convert: Callable[[Any], Any], args: Any, kwargs: Any) -> Any:
         """Return the request for the process to yield. Like `_RealMethod._send`, it may lead to a second one."""
+        args, kwargs = self._declared.checked(args, kwargs)
 
         def convert_or_resend(answer: Any) -> Any:
             try:

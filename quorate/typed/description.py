@@ -31,7 +31,7 @@ from itertools import count
 from operator import or_
 from typing import Any
 
-from .bounds import Bounds, applicable
+from .checks.bounds import Bounds, applicable
 from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .encoding import REQUEST_2, Misfit
 from .kinds import Kind, reachable
@@ -92,7 +92,11 @@ class Describer:
         self._names: dict[Named, str] = {}
 
     def call(self, declared: Declared) -> dict[str, Any]:
-        """Describe a command or a query. "validated" names the records in its arguments that may have validators."""
+        """Describe a command or a query.
+
+        "needs_class" says that a member must check its arguments. "validated" is for when none does, because the
+        caller or a member runs release 0.4: it names the records in the arguments that may have validators.
+        """
         parameters = [each for each in declared.parameters if each.since <= self._version]
         parameters = [each for each in parameters if each.name not in declared.pending]
         kinds = reachable([each.kind for each in parameters], self._version)
@@ -103,6 +107,7 @@ class Describer:
                 self._field(each.name, each.kind, None if each.is_required else partial(getattr, each, "default"))
                 for each in parameters
             ],
+            "needs_class": any(each.needs_class for each in declared.checks.values()),
             "validated": sorted({kind.text for kind in kinds if _may_validate(kind)}),
             "result": self.type(declared.result),
         }

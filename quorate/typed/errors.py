@@ -14,7 +14,7 @@ class InvalidMachine(UsageError, TypeError):
 
 
 class WrongArgument(UsageError, TypeError):
-    """An argument does not match the command's signature; nothing was sent."""
+    """An argument does not match the signature, or fails a check that it declares; nothing was changed."""
 
 
 class WrongState(UsageError, TypeError):

@@ -14,6 +14,7 @@ from quorate.raft.driver.requests import LINEARIZABLE, STALE
 from quorate.transport_zmq.errors import WrongMachine
 
 from .answers import REFUSED, REJECTED_BY_STORE
+from .checks.on_member import CHECK, check_query, request_in
 from .description import DESCRIBE, FORMAT
 from .encoding import Misfit, UnknownValue
 from .errors import NeedsVersion, Refused, UnknownCommand, WrongArgument
@@ -31,8 +32,8 @@ WRONG_TYPE = "the result does not have the described type"
 _NOT_TYPED = "the cluster runs {}, which is not a typed machine, so it has no commands or queries to call"
 _TOO_NEW = "the members describe {} in a later format; upgrade this client"
 _UNVALIDATED = (
-    "{} cannot be called with JSON, which bypasses the validation of {}, because with stop_on_error=True a bad value "
-    "could stop every member; use a Python client"
+    "{} cannot be called with JSON yet: members of release 0.4 skip the validation of {}, and with stop_on_error=True "
+    "a bad value could stop every member; upgrade the members, or use a Python client"
 )
 
 
@@ -66,20 +67,21 @@ class DescribedMachine:
         raise UnknownCommand.received(problem + (f"; did you mean {near[0]!r}?" if near else ""), {"argument": ""})
 
     def request(self, name: str, arguments: Any) -> bytes:
-        """Encode a call, given a JSON object of arguments.
+        """Encode a call, given a JSON object of arguments. If a member must check it first, return the query for that.
 
         Raises:
             UnknownCommand, WrongArgument: the name or the arguments are wrong.
-            Refused: the command relies on validators, and an exception in it would stop the members.
+            Refused: the command relies on validators that the members cannot run, and an exception would stop them.
         """
         call = self.find(name)
-        if call["is_command"] and call["validated"] and self._stops_on_error:
-            raise Refused(_UNVALIDATED.format(f"{self.name}.{name}", " and ".join(call["validated"])))
+        if "needs_class" not in call:  # the description is from release 0.4
+            self._allow_unchecked(name)
         declared = call["arguments"]
         try:
             values = self.types.read_fields(declared, arguments)
             names = [each["name"] for each in declared]
-            return head_of(self.version, name, names) + pack([values[each] for each in names])
+            request = head_of(self.version, name, names) + pack([values[each] for each in names])
+            return check_query(arguments, request) if call.get("needs_class") else request
         except Misfit as misfit:
             problem = misfit.describe("").removeprefix(".") if misfit.where else misfit.describe("the call")
         except UnicodeEncodeError:
@@ -87,6 +89,21 @@ class DescribedMachine:
         except (RecursionError, ValueError):  # msgpack has a nesting limit too
             problem = "the arguments are nested too deeply"
         raise WrongArgument(f"{self.name}.{name}: {problem}")
+
+    def checked(self, name: str, query: bytes, answer: bytes) -> bytes:
+        """Return the request to send, given a member's answer to `CHECK`; or raise `WrongArgument` or a `Refused`."""
+        match unpack(answer):
+            case [bytes(request)]:
+                return request
+            case [Refusal() as refusal]:
+                raise error_of(refusal, f"{self.name}.{name}", is_command=False)
+        self._allow_unchecked(name)  # the member runs release 0.4
+        return request_in(query)
+
+    def _allow_unchecked(self, name: str) -> None:
+        call = self.calls[name]
+        if call["is_command"] and call["validated"] and self._stops_on_error:
+            raise Refused(_UNVALIDATED.format(f"{self.name}.{name}", " and ".join(call["validated"])))
 
     def result(self, name: str, answer: bytes) -> Any:
         """Convert the answer to a call to JSON.
@@ -116,14 +133,20 @@ class DescribedMachine:
     async def send(
         self, client: AsyncKeyValueCalls, name: str, request: bytes, timeout: float, consistency: str
     ) -> Any:
-        """Send an encoded call, and return its result as JSON. `consistency` applies only to queries."""
+        """Send the output of `request`, and return the result as JSON. `consistency` applies only to reads."""
+        if request.startswith(CHECK):
+            deadline = Deadline(timeout)
+            request = self.checked(name, request, await _read(client, request, timeout, consistency))
+            timeout = deadline.left_s
         if self.calls[name]["is_command"]:
-            answer = await client.propose(request, timeout)
-        elif consistency == STALE:
-            answer = (await client.read_stale(request, timeout)).value
-        else:
-            answer = await client.read(request, timeout, consistency=consistency)
-        return self.result(name, answer)
+            return self.result(name, await client.propose(request, timeout))
+        return self.result(name, await _read(client, request, timeout, consistency))
+
+
+async def _read(client: AsyncKeyValueCalls, query: bytes, timeout: float, consistency: str) -> Any:
+    if consistency == STALE:
+        return (await client.read_stale(query, timeout)).value
+    return await client.read(query, timeout, consistency=consistency)
 
 
 def error_name(error: Exception) -> str:

@@ -17,7 +17,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from .bounds import bounds_schema, check_bounds
+from .checks.bounds import bounds_schema, check_json
 from .description import Type
 from .encoding import REQUEST_2, VALUE_2, Misfit, Unacceptable, UnknownValue
 from .kinds import Kind
@@ -207,7 +207,7 @@ class JsonTypes:
         """
         plain = self._read(type_, value)
         if "bounds" in type_:
-            check_bounds(type_, value, plain)
+            check_json(type_, value, plain)
         return plain
 
     def _read(self, type_: Type, value: Any) -> Any:

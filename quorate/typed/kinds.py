@@ -38,7 +38,7 @@ class Kind:
         is_split: whether a snapshot divides a machine's field of this kind among batches.
         inner: the kinds of a value's contents.
         pending: see `restrict`.
-        bounds: the declared bounds, which only JSON callers check.
+        bounds: the declared bounds, for the description.
     """
 
     types: frozenset[type] = frozenset()

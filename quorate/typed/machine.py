@@ -16,6 +16,7 @@ from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.members.releases import PROVISIONAL
 
 from .alarms import MAX_ALARMS
+from .checks.on_member import CHECK, answer_check
 from .description import DESCRIBE, DESCRIBE_STATE, state_description_of
 from .errors import UNDEFINED, InvalidMachine
 from .hooks import Hooks
@@ -290,6 +291,8 @@ class Machine:
         """Answer an encoded query."""
         if query == DESCRIBE:
             return self._inside.schema.described.description(self._inside.version)
+        if query.startswith(CHECK):
+            return answer_check(self._typed, self._inside.schema.view, self._inside.version, query)
         if query == DESCRIBE_STATE:
             view = self._inside.schema.stored
             return state_description_of(view.machine.version, view.fields.values(), view.alarm_kinds)

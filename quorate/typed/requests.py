@@ -18,10 +18,12 @@ from typing import Any, NamedTuple
 
 from quorate.actors.arguments import signature_of
 from quorate.actors.errors import ResultNotKept
+from quorate.actors.runtime.forks import lockless_property
 from quorate.raft.errors import PortableError
 
 from .annotations import Kinds, annotations_of, check_default, check_unique, in_place, marks_of, since_of, stored_name
-from .answers import RAISED, REFUSED, TOO_EARLY, UNFIT, UNKNOWN, refusal_from
+from .answers import RAISED, REFUSED, TOO_EARLY, UNFIT, UNKNOWN, WRONG_ARGUMENT, refusal_from
+from .checks.arguments import ArgumentChecks, checks_of
 from .declarations import Mark
 from .encoding import REQUEST_2, VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
 from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument
@@ -91,6 +93,7 @@ class Declared:
             raise InvalidMachine(f"{place} has no return annotation; write -> None if it returns nothing")
         self.result = in_place(f"the result of {place}", lambda: kinds.of(annotations["return"]))
         self.parameters = parameters = [_parameter(place, each, annotations, kinds) for each in given]
+        self._annotations = [annotations[each.name] for each in given]
         self._names = tuple(each.name for each in parameters)
         check_unique(place, list(self._names))
         self.pending: Collection[str] = ()
@@ -128,7 +131,34 @@ class Declared:
     def _head_for(self, needs: int, names: Iterable[str]) -> bytes:
         return head_of(needs, self.stored_name, names)
 
+    @lockless_property
+    def checks(self) -> dict[int, ArgumentChecks]:
+        """The declared checks of the arguments that have any, by position."""
+        return {at: found for at, each in enumerate(self._annotations) if (found := checks_of(each))}
+
     # For callers
+
+    def checked(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Run the declared checks, and return the arguments to encode. A validator may have replaced some.
+
+        Raises:
+            WrongArgument: an argument fails a check.
+        """
+        positional, named = list(args), dict(kwargs)
+        for at, checks in self.checks.items():
+            parameter = self.parameters[at]
+            if at < min(len(args), self._by_place):
+                positional[at] = self._validated(parameter, checks, args[at])
+            elif parameter.keyword in kwargs:
+                named[parameter.keyword] = self._validated(parameter, checks, kwargs[parameter.keyword])
+        return tuple(positional), named
+
+    def _validated(self, parameter: Parameter, checks: ArgumentChecks, value: Any) -> Any:
+        try:
+            parameter.kind.encode(value, REQUEST_2)  # the checks rely on the type, and on the limit of nesting
+            return checks.validate(value)
+        except Misfit as misfit:
+            raise WrongArgument(f"{self.place}: {misfit.describe(parameter.keyword)}") from misfit.__cause__
 
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any], encoding: Encoding = REQUEST_2) -> bytes:
         """Encode a request.
@@ -233,6 +263,8 @@ def error_of(refusal: Refusal, place: str, is_command: bool) -> Exception:
     details = refusal.details
     if refusal.code == REFUSED:
         return refusal_from(*details)
+    if refusal.code == WRONG_ARGUMENT:
+        return WrongArgument(f"{place}: {details[0]}")
     if refusal.code == TOO_EARLY:
         return NeedsVersion(place, *details)
     if refusal.code == UNFIT and RAISED in details[1:]:
@@ -271,6 +303,7 @@ class Shape:
     Attributes:
         declared: the command or query that is called.
         since: the lowest version that the request and its arguments need.
+        places: for each argument, its position among the declared parameters.
         types: for each argument, its position and the types that need no conversion.
         is_usual: whether the request has all arguments, in declared order.
         is_first: whether the client reads only answers in encoding 1.
@@ -280,12 +313,12 @@ class Shape:
         self.declared = declared
         self.is_first = is_first
         places = {each.name: place for place, each in enumerate(declared.parameters)}
-        self._places = [places[name] for name in names]
-        self._parameters = [declared.parameters[place] for place in self._places]
+        self.places = [places[name] for name in names]
+        self._parameters = [declared.parameters[place] for place in self.places]
         self._others = [(place, each) for place, each in enumerate(declared.parameters) if each.name not in names]
         self.since = max([needs, declared.mark.since, *[each.since for each in self._parameters]])
         self.types = tuple(enumerate(each.kind.types for each in self._parameters))
-        self.is_usual = self._places == list(range(len(places)))
+        self.is_usual = self.places == list(range(len(places)))
 
     def read(self, values: list[Any], version: int, encoding: Encoding) -> list[Any]:
         """Convert the values of a request.
@@ -300,7 +333,7 @@ class Shape:
 
     def arrange(self, values: list[Any]) -> list[Any]:
         """Return a request's arguments in declared order, with defaults for the missing ones."""
-        given = dict(zip(self._places, values, strict=True))
+        given = dict(zip(self.places, values, strict=True))
         # Copy mutable defaults, or several commands would store the same object in the state.
         others = {place: parameter.kind.copy(parameter.default) for place, parameter in self._others}
         return [value for _, value in sorted((given | others).items())]

@@ -11,8 +11,7 @@ from examples.scheduler import Scheduler
 from quorate import LocalCluster, Machine, Member, Refused, command, query
 from tests.support.daemons import free_ports
 from tests.support.shell import Shell
-from tests.support.waiting import until
-from tests.typed.json_calls import Divider
+from tests.typed.tills import Till
 
 
 class Busy(Refused):
@@ -106,11 +105,14 @@ def test_errors_have_the_usual_exit_codes(serve):
     assert shell.json("call", "crash", code=4)["error"] == "CommandFailed"
 
 
-def test_command_with_validators_can_be_the_first_of_a_cluster(serve):
-    _, shell = serve(machine=Divider)
+@pytest.mark.contract("T7")
+def test_declared_checks_run_from_the_first_call_of_a_cluster(serve):
+    _, shell = serve(3, machine=Till)
 
-    # It is refused until the new cluster has raised its feature level, which needs no command from a client.
-    until(lambda: shell.run("call", "divide", '[{"parts": 2}]').stdout == "0.5\n")
+    rejected = shell.json("call", "pay", '{"cents": -1}', "0", code=2)
+
+    assert (rejected["error"], rejected["message"]) == ("WrongArgument", "Till.pay: payment is invalid: too small")
+    assert shell("call", "pay", '{"cents": 1}', "10") == "22\n"
 
 
 def test_closed_standard_input_is_a_usage_error():

@@ -50,21 +50,6 @@ class LaterShop(Shop):
         return reason
 
 
-@dataclass
-class Share:
-    parts: int
-
-    def __post_init__(self):
-        if self.parts < 1:
-            raise ValueError("parts must be positive")
-
-
-class StrictShop(Shop, stop_on_error=True):
-    @command
-    def divide(self, share: Share) -> float:
-        return 1 / share.parts
-
-
 class ClosingShop(Shop):
     @command
     def clear(self) -> list[Item]:

@@ -81,18 +81,22 @@ def test_full_machine_refuses_commands_until_one_frees_space(tmp_path):
         until(lambda: http.post("/v1/call/add", json={"size": 1}).is_success)
 
 
-def test_command_whose_validators_protect_the_members_is_refused(tmp_path):
+@pytest.mark.contract("T7")
+def test_declared_checks_run_once_even_if_a_request_is_repeated(tmp_path):
     with (
-        one_member(tmp_path, "--machine", "tests.gateway.shop:StrictShop") as daemon,
+        one_member(tmp_path, "--machine", "tests.typed.tills:Till") as daemon,
         served(daemon.client_address) as url,
         connect(url) as http,
     ):
-        for _ in range(2):  # the second call finds the description in the cache
-            response = http.post("/v1/call/divide", json={"share": {"parts": 0}})
+        rejected = http.post("/v1/call/pay", json={"payment": {"cents": -1}, "tip": 0})
+        numbers = {"Quorate-Session": http.post("/v1/sessions").json()["id"], "Quorate-Sequence": "1"}
+        for _ in range(2):
+            assert http.post("/v1/call/pay", json={"payment": {"cents": 1}, "tip": 10}, headers=numbers).json() == 22
 
-            assert problem(response) == (409, "refused", "none")
-            assert "bypasses the validation of Share" in response.json()["detail"]
-        assert http.post("/v1/call/add", json={"key": "lamp", "item": LAMP}).json() == 1
+        assert problem(rejected) == (422, "invalid-request", "none")
+        assert rejected.json()["detail"] == "Till.pay: payment is invalid: too small"
+        for consistency in ("linearizable", "stale"):
+            assert http.post("/v1/call/plus", json={"cents": 100}, params={"consistency": consistency}).json() == 222
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ def do(machine, name, *args, **kwargs):
     """What a caller gets."""
     declared = type(machine)._typed.calls[name]
     carry_out = machine.apply if declared.mark.is_command else machine.read
-    return declared.answer(carry_out(declared.encode(args, kwargs)))
+    return declared.answer(carry_out(declared.encode(*declared.checked(args, kwargs))))
 
 
 def saved(machine):

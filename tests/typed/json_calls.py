@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from jsonschema import Draft202012Validator
 from pydantic import BaseModel
 
-from quorate import Machine, command, query
+from quorate import Machine, command
+from quorate.typed.checks.on_member import CHECK
 from quorate.typed.description import DESCRIBE
 from quorate.typed.json_calls import DescribedMachine
 from quorate.typed.packing import unpack
@@ -29,6 +30,8 @@ def described(machine):
 def call(machine, name, arguments, description=None):
     description = description or described(machine)
     request = description.request(name, json.loads(json.dumps(arguments)))
+    if request.startswith(CHECK):
+        request = description.checked(name, request, machine.read(request))
     answer = machine.apply(request) if description.calls[name]["is_command"] else machine.read(request)
     return json.loads(json.dumps(description.result(name, answer), allow_nan=False))
 
@@ -50,30 +53,3 @@ def validator(description):
     schema = types.schema(description.calls["echo"]["result"], "#/$defs/") | {"$defs": types.record_schemas("#/$defs/")}
     Draft202012Validator.check_schema(schema)
     return Draft202012Validator(schema)
-
-
-@dataclass
-class Share:
-    parts: int
-
-    def __post_init__(self):
-        if self.parts < 1:
-            raise ValueError("parts must be positive")
-
-
-class Divider(Machine):
-    @command
-    def divide(self, shares: list[Share]) -> float:
-        return 1 / shares[0].parts
-
-    @command
-    def patch(self, patch: Patch | None = None) -> None:
-        pass
-
-    @command
-    def whole(self, cat: Cat | None = None) -> Share:
-        return Share(1)
-
-    @query
-    def parts(self, share: Share) -> int:
-        return share.parts

@@ -1,4 +1,4 @@
-"""Declared bounds hold for JSON callers, and appear in the JSON Schema."""
+"""Declared bounds hold for JSON and Python callers, and appear in the JSON Schema."""
 
 from collections.abc import Sequence
 from datetime import date, timedelta
@@ -11,6 +11,8 @@ from pydantic import AwareDatetime, BaseModel, Field, FiniteFloat, NaiveDatetime
 from pydantic.dataclasses import dataclass
 
 from quorate import WrongArgument
+from quorate.typed.encoding import REQUEST_2
+from tests.typed.calls import do
 from tests.typed.json_calls import call, described, echo_machine
 
 
@@ -31,10 +33,12 @@ def bounded(annotation, **bounds):
     return Annotated[annotation, Field(**bounds)]
 
 
-IN_SCHEMA = [
+RECORDS = [
     (Order, {"amount": 1000}, {"amount": 1001}, "value.amount must be at most 1000"),
     (Line, {"count": 1}, {"count": 0}, "at least 1"),
     (Page, {"size": 1}, {"size": 0}, "greater than 0"),
+]
+IN_SCHEMA = [
     (conint(lt=5), 4, 5, "less than 5"),
     (bounded(int, multiple_of=5), 10**30, 10**30 + 1, "a multiple of 5"),
     (PositiveInt | None, None, 0, "greater than 0"),
@@ -59,7 +63,7 @@ OTHERS = [
 ]
 
 
-@pytest.mark.parametrize(("annotation", "good", "bad", "message"), IN_SCHEMA + OTHERS)
+@pytest.mark.parametrize(("annotation", "good", "bad", "message"), RECORDS + IN_SCHEMA + OTHERS)
 def test_a_value_out_of_bounds_is_not_sent(annotation, good, bad, message):
     machine, received = echo_machine(annotation)
     with pytest.raises(WrongArgument, match=message):
@@ -68,14 +72,28 @@ def test_a_value_out_of_bounds_is_not_sent(annotation, good, bad, message):
     assert call(machine, "echo", {"value": good}) == good
 
 
-@pytest.mark.parametrize("case", IN_SCHEMA + OTHERS)
+@pytest.mark.contract("T7")
+@pytest.mark.parametrize(("annotation", "good", "bad", "message"), IN_SCHEMA + OTHERS)
+def test_a_python_caller_has_the_same_bounds(annotation, good, bad, message):
+    machine, received = echo_machine(annotation)
+    types = described(machine).types
+    (argument,) = described(machine).calls["echo"]["arguments"]
+    (parameter,) = machine._typed.calls["echo"].parameters
+    good, bad = (parameter.kind.read(types.read(argument["type"], each), REQUEST_2) for each in (good, bad))
+    with pytest.raises(WrongArgument, match=message):
+        do(machine, "echo", bad)
+    assert not received
+    assert do(machine, "echo", good) == good
+
+
+@pytest.mark.parametrize("case", RECORDS + IN_SCHEMA + OTHERS)
 def test_the_schema_has_the_bounds(case):
     annotation, good, bad, _ = case
     description = described(echo_machine(annotation)[0])
     schema = description.types.fields_schema(description.calls["echo"]["arguments"], "#/$defs/")
     schema["$defs"] = description.types.record_schemas("#/$defs/")
     Draft202012Validator.check_schema(schema)
-    if case in IN_SCHEMA:
+    if case not in OTHERS:
         assert [Draft202012Validator(schema).is_valid({"value": each}) for each in (good, bad)] == [True, False]
 
 

@@ -18,7 +18,7 @@ from quorate import CommandFailed, Machine, Refused, Since, UnknownCommand, Wron
 from quorate.actors.errors import ResultNotKept
 from quorate.typed.json_calls import error_name
 from tests.typed import generated
-from tests.typed.json_calls import Cat, Divider, Patch, call, described, echo_machine, validator
+from tests.typed.json_calls import Cat, Patch, call, described, echo_machine, validator
 from tests.typed.machines import Stock
 
 Color = Enum("Color", "RED GREEN")
@@ -220,27 +220,6 @@ def test_no_json_stops_a_member_or_prevents_a_snapshot(level):
                 assert b"".join(copy.snapshot()) == snapshot, annotation
                 stored += len(copy.kept)
     assert stored > 200
-
-
-class StrictDivider(Divider, stop_on_error=True):
-    pass
-
-
-def test_members_do_not_run_validators():
-    with pytest.raises(CommandFailed):
-        call(Divider(), "divide", {"shares": [{"parts": 0}]})
-
-
-def test_command_with_validators_is_refused_if_an_exception_would_stop_the_members():
-    machine = StrictDivider()
-    machine.__quorate__.use_level(7)
-
-    with pytest.raises(Refused, match="validation of Share, .*stop_on_error"):
-        call(machine, "divide", {"shares": [{"parts": 0}]})
-    with pytest.raises(Refused, match="validation of Patch"):
-        call(machine, "patch", {})
-    assert call(machine, "whole", {}) == {"parts": 1}
-    assert call(machine, "parts", {"share": {"parts": 0}}) == 0
 
 
 def expected_json(value):

@@ -1,20 +1,17 @@
-"""Declared bounds, such as `Field(le=1000)`. JSON callers check them, as pydantic does for Python callers.
-
-Members do not: that would change the results of logged entries. `pattern` is left out, because a regular expression
-may take exponential time.
-"""
+"""Declared bounds, such as `Field(le=1000)`: the checks that are plain data, and so are part of a description."""
 
 from __future__ import annotations
 
 import math
 import operator
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any
 
-from .encoding import Unacceptable
+from ..encoding import REQUEST_2, Unacceptable
+from ..scalars import as_base
 
 Bounds = dict[str, Any]
 
@@ -39,6 +36,7 @@ _APPLICABLE = {
     "datetime": (*_ORDER, "timezone"),
 }
 _PARSERS: dict[str, Callable[[str], Any]] = {cls.__name__: cls.fromisoformat for cls in (date, time, datetime)}
+_ZONES = {"AwareDatetime": {"timezone": "aware"}, "NaiveDatetime": {"timezone": "naive"}}
 _SIZES = {"string": "Length", "array": "Items", "object": "Properties"}
 
 
@@ -48,6 +46,8 @@ def bounds_in(extras: Iterable[Any]) -> Bounds:
     for extra in extras:
         if type(extra) is list:
             found |= bounds_in(extra)
+        elif isinstance(extra, type):
+            found |= _ZONES.get(extra.__name__, {})
         elif type(extra).__module__.partition(".")[0] in ("annotated_types", "pydantic"):
             found |= bounds_in(getattr(extra, "metadata", ()))
             found |= {name: _as_json(limit) for name in _RULES if (limit := getattr(extra, name, None)) is not None}
@@ -68,28 +68,39 @@ def applicable(type_name: str, bounds: Bounds) -> Bounds:
     return {name: bounds[name] for name in names if name != "allow_inf_nan" or not bounds[name]}
 
 
-def check_bounds(type_: dict[str, Any], value: Any, plain: Any) -> None:
-    """Raise `Unacceptable` if a value, given as JSON and encoded, is out of its type's bounds."""
-    parse = _PARSERS.get(type_["type"], Decimal)  # as decimals, 0.3 is a multiple of 0.1
-    for name, limit in type_["bounds"].items():
+def check_value(bounds: Bounds, value: Any) -> None:
+    """Raise `Unacceptable` if a Python value is out of those bounds that apply to its type."""
+    value = as_base(value, REQUEST_2)
+    if isinstance(value, Collection):
+        _check("list", applicable("list", bounds), len(value))
+    else:
+        name = "int" if type(value) is bool else type(value).__name__
+        _check(name, applicable(name, bounds), _as_json(value))
+
+
+def check_json(type_: dict[str, Any], value: Any, plain: Any) -> None:
+    """Raise `Unacceptable` if a value, given as JSON and encoded, is out of its described type's bounds."""
+    name = type_["type"]
+    if name == "dict" or type_.get("is_set"):
+        value = len(set(map(repr, plain[::2] if name == "dict" else plain)))
+    elif _APPLICABLE.get(name) == _LENGTHS:
+        value = len(plain)
+    _check(name, type_["bounds"], value)
+
+
+def _check(type_name: str, bounds: Bounds, value: Any) -> None:
+    """Check a scalar in its JSON form, or a length."""
+    parse = _PARSERS.get(type_name, Decimal)  # as decimals, 0.3 is a multiple of 0.1
+    for name, limit in bounds.items():
         if name not in _RULES:  # from a later release
             continue
         wording, test, _ = _RULES[name]
         try:
-            if name in _LENGTHS:
-                holds = test(_length(type_, plain), limit)
-            else:
-                holds = test(parse(str(value)), limit if name == "timezone" else parse(str(limit)))
+            holds = test(parse(str(value)), limit if name == "timezone" else parse(str(limit)))
         except (ArithmeticError, TypeError, ValueError):  # NaN, or a naive time and an aware one
             holds = False
         if not holds:
             raise Unacceptable(f"must {wording.format(limit)}")
-
-
-def _length(type_: dict[str, Any], plain: Any) -> int:
-    if type_["type"] == "dict" or type_.get("is_set"):
-        return len(set(map(repr, plain[::2] if type_["type"] == "dict" else plain)))
-    return len(plain)
 
 
 def bounds_schema(type_: dict[str, Any], shape: str) -> dict[str, Any]:
