@@ -8,6 +8,7 @@ from copy import deepcopy
 from dataclasses import InitVar, dataclass, field
 from datetime import date
 from decimal import Decimal
+from enum import Enum
 from typing import Annotated, NamedTuple, NewType, NotRequired
 from uuid import UUID
 
@@ -331,7 +332,11 @@ class Bare(BaseModel):
     name: str = Field(description="no check")
 
 
-@pytest.mark.parametrize("annotation", [int, StrictInt, Tree, Bare, dict[str, Cat | Tree]])
+class Fee(Payment, Enum):
+    LOW = 1
+
+
+@pytest.mark.parametrize("annotation", [int, StrictInt, Fee, Tree, Bare, dict[str, Cat | Tree]])
 def test_a_call_without_checks_has_nothing_to_run(annotation):
     assert not echo_machine(annotation)[0]._typed.calls["echo"].checks
 

@@ -10,6 +10,7 @@ from collections import abc
 from collections.abc import Callable, Iterable
 from copy import copy
 from dataclasses import MISSING, is_dataclass
+from enum import Enum
 from functools import partial
 from typing import Any, NamedTuple, get_args, get_origin
 
@@ -78,7 +79,7 @@ class _Compiler:
             if origin is tuple and ... not in parts:
                 return partial(_check_row, [check or _unchanged for check in checks])
             return partial(_check_items, checks[0] or _unchanged)
-        if not isinstance(annotation, type) or members_of(annotation) is None:
+        if not isinstance(annotation, type) or issubclass(annotation, Enum) or members_of(annotation) is None:
             return None
         entry = annotation, in_pydantic
         if entry not in self._records:
