@@ -10,11 +10,16 @@ from __future__ import annotations
 
 import ctypes
 import gc
-from collections.abc import Callable
+import sys
+from collections import deque
+from collections.abc import Callable, Collection
 from types import BuiltinFunctionType
 from typing import Any
 
+from quorate.actors.runtime.collector import MAX_IMMORTALS
+
 Function = Callable[..., Any]
+Choose = Callable[[Any], Function]
 
 _WORD_BYTES = ctypes.sizeof(ctypes.c_void_p)
 _HEADER_BYTES = object.__basicsize__
@@ -25,6 +30,7 @@ _ALLOWS_SUBCLASSES = 1 << 10  # `Py_TPFLAGS_BASETYPE`
 
 _pointer_at = ctypes.c_void_p.from_address
 _add_reference = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("Py_IncRef", ctypes.pythonapi))
+_drop_reference = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("Py_DecRef", ctypes.pythonapi))
 _type_modified = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("PyType_Modified", ctypes.pythonapi))
 _new_function = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.py_object, ctypes.py_object)(
     ("PyCFunction_NewEx", ctypes.pythonapi)
@@ -36,11 +42,49 @@ def intercept(function: Any, wrap: Callable[[Function], Function]) -> None:
 
     The replacement must call the `original` that `wrap` receives: calling `function` would call the replacement again.
     """
-    if not isinstance(function, BuiltinFunctionType):
-        raise TypeError(f"{function!r} is not a function that is written in C")
-    definition = _pointer_at(id(function) + _DEFINITION_OFFSET)
-    original = _new_function(definition, function.__self__, function.__module__)
-    _set_class(function, _subclass(function, staticmethod(wrap(original))))
+    replacement = wrap(_copy(function))
+    _set_class(function, _subclass(function, staticmethod(replacement)))
+
+
+def on_call(function: Any, choose: Choose) -> None:
+    """Like `intercept`, but ask `choose(original)` for the replacement before each call.
+
+    If it returns the original, the call's tracebacks and warnings show no extra frame.
+    """
+    original = _copy(function)
+    _set_class(function, _subclass(function, property(lambda _: choose(original))))
+
+
+def on_class_method_call(cls: type, name: str, choose: Choose, existing: list[Any]) -> None:
+    """Apply `on_call` to a class method. Each lookup binds a new function, so pass those of `functions_of` too."""
+    method = _ClassMethod(cls, name, choose)
+    set_on_type(cls, name, method)
+    for function in existing:
+        if function.__name__ == name and function.__self__ in family_of(cls):
+            _set_class(function, method.cls)
+
+
+def on_lookup(cls: type, name: str, choose: Choose) -> None:
+    """Ask `choose(original)` for the replacement of a method whenever an instance of a class binds it."""
+    set_on_type(cls, name, _Method(vars(cls)[name], choose))
+
+
+def functions_of(owners: Collection[object]) -> list[Any]:
+    """Return the C functions that are bound to some modules or classes, even if a mock has taken their names."""
+    is_frozen = gc.get_freeze_count() > MAX_IMMORTALS
+    if is_frozen:
+        gc.unfreeze()  # or the search would skip the frozen objects
+    referrers = gc.get_referrers(*owners)
+    if is_frozen:
+        gc.freeze()
+    functions = (each for each in referrers if type(each) is BuiltinFunctionType)
+    return [each for each in functions if any(each.__self__ is owner for owner in owners)]
+
+
+def family_of(cls: type) -> list[type]:
+    """Return a class and all that derive from it."""
+    subclasses: list[type] = type.__subclasses__(cls)
+    return [cls, *(each for subclass in subclasses for each in family_of(subclass))]
 
 
 def set_on_type(cls: type, name: str, value: Any) -> None:
@@ -50,6 +94,68 @@ def set_on_type(cls: type, name: str, value: Any) -> None:
     namespace[name] = value
     _type_modified(cls)
     del replaced
+
+
+class _Method:
+    """The descriptor of `on_lookup`."""
+
+    def __init__(self, original: Any, choose: Choose) -> None:
+        self._bind = original.__get__
+        self._choose = choose
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        method = self._bind(instance, owner)
+        return method if instance is None else self._choose(method)
+
+
+class _ClassMethod:
+    """The descriptor of `on_class_method_call`. `cls` is the class of the functions that it returns."""
+
+    _is_finalizing = staticmethod(sys.is_finalizing)
+
+    def __init__(self, owner: type, name: str, choose: Choose) -> None:
+        bind = vars(owner)[name].__get__
+        self.cls = _subclass(bind(None, owner), property(lambda function: choose(bind(None, function.__self__))))
+        self._bind = bind
+        self._issued: deque[Any] = deque()
+        self._last = self._bound(owner)
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if self._is_finalizing():
+            return self._bind(None, owner)  # this module's globals may be gone
+        # Fingerprints tell equal objects from identical ones, so reuse the last function only if nobody has kept it.
+        is_kept = sys.getrefcount(self._last) > 4  # `_last`, `_issued`, `_set_class` and the argument
+        function = self._last
+        if is_kept or function.__self__ is not owner:
+            function = self._last = self._bound(owner)
+        return function
+
+    def _bound(self, owner: type) -> Any:
+        function = self._bind(None, owner)
+        _set_class(function, self.cls)
+        self._issued.append(function)
+        for _ in range(2):  # more than are added, so that the unused ones do not pile up
+            self._free_oldest_if_unused()
+        return function
+
+    def _free_oldest_if_unused(self) -> None:
+        try:
+            oldest = [self._issued.popleft()]  # whether a local variable counts as a reference depends on the version
+        except IndexError:
+            return  # other threads are examining them all
+        if sys.getrefcount(oldest[0]) > 3:  # `oldest`, `_set_class` and the argument
+            self._issued.append(oldest[0])
+        else:
+            _reset_class(oldest[0])
+
+
+def _copy(function: Any) -> Function:
+    """Return a function that runs the same C code, and is not intercepted."""
+    if not isinstance(function, BuiltinFunctionType):
+        raise TypeError(f"{function!r} is not a function that is written in C")
+    definition = _pointer_at(id(function) + _DEFINITION_OFFSET)
+    copy: Function = _new_function(definition, function.__self__, function.__module__)
+    return copy
 
 
 def _subclass(function: Any, call: object) -> type:
@@ -67,11 +173,19 @@ def _subclass(function: Any, call: object) -> type:
         raise RuntimeError("typed machines do not support this build of Python; use a standard build of CPython")
     flags.value |= _ALLOWS_SUBCLASSES
     try:
-        return type(BuiltinFunctionType.__name__, (BuiltinFunctionType,), namespace)
+        cls = type("builtin_function_or_method", (BuiltinFunctionType,), namespace)
     finally:
         flags.value &= ~_ALLOWS_SUBCLASSES
+    _add_reference(cls)  # for its instances
+    return cls
 
 
 def _set_class(function: Any, cls: type) -> None:
-    _add_reference(cls)  # an instance releases its class when it is freed
+    """Change a function's class, and keep it from being freed: Python 3.14 would reuse its memory, class and all."""
+    _add_reference(function)
     _pointer_at(id(function) + _CLASS_OFFSET).value = id(cls)
+
+
+def _reset_class(function: Any) -> None:
+    _pointer_at(id(function) + _CLASS_OFFSET).value = id(BuiltinFunctionType)
+    _drop_reference(function)
