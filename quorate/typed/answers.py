@@ -15,7 +15,7 @@ from .containers import Natural
 from .encoding import VALUE_2, Encoding, Misfit
 from .errors import InvalidMachine, Refused
 from .kinds import Kind
-from .packing import pack, pack_refusal
+from .packing import Refusal, pack, pack_refusal, unpack
 
 REFUSED = "refused"  # details: the error's class, its message and, in encoding 2, its attributes
 TOO_EARLY = "version"  # details: the required version and the active one
@@ -23,12 +23,39 @@ UNKNOWN = "unknown"  # detail: the offending argument; empty if the command itse
 WRONG_ARGUMENT = "argument"  # detail: which declared check has failed; only in the answer to `CHECK`
 UNFIT = "result"  # detail: what is wrong with the result; the command was applied
 RAISED = "raised"  # a detail of `UNFIT`, not a code: 0.1.0 clients read unknown codes as "nothing was changed"
+UNDONE = "undone"  # a detail after `RAISED`: the command had no effect, and the first detail says why it failed
+
+LOCATED_BYTES = 320
 
 FAILED = pack_refusal(UNFIT, "it raised an exception and may have had partial effect", RAISED)
 """The answer to a command that raised. It omits the exception, which may differ between Python versions."""
 
 REJECTED_BY_STORE = KeyValue().encode_result(Result(INVALID, None, ""))
 """How the answer begins until a cluster has added its first machine. No machine's answer begins like this."""
+
+
+def undone(reason: str) -> bytes:
+    """Return the answer to a command that has failed without effect."""
+    return pack_refusal(UNFIT, reason, RAISED, UNDONE)
+
+
+def located(reason: str) -> bytes:
+    """Like `undone`, for a reason that names a file and a line, in which replicas with the same code may differ.
+
+    The reason is padded to a fixed size, because the size of the kept replies decides whether a session is full.
+    """
+    cut = reason.encode(errors="replace")[:LOCATED_BYTES].decode(errors="ignore")
+    return undone(cut + " " * (LOCATED_BYTES - len(cut.encode())))
+
+
+def comparable(answer: bytes) -> bytes:
+    """Return the part of a kept reply on which replicas must agree; see `located`."""
+    if answer.endswith(UNDONE.encode()):
+        with suppress(ValueError, TypeError):  # the store's replies are not msgpack
+            refusal = unpack(answer)
+            if type(refusal) is Refusal and refusal.code == UNFIT:
+                return undone("")
+    return answer
 
 
 def refused(refusal: Refused, encoding: Encoding, level: int) -> bytes:

@@ -31,10 +31,9 @@ class CommandFailed(TookEffect):
     call it again.
     """
 
-    def __init__(self, command: str) -> None:
-        super().__init__(
-            f"{command} failed with an exception and may have had partial effect; the members' logs have the traceback"
-        )
+    def __init__(self, command: str, reason: str = "") -> None:
+        unknown = " with an exception and may have had partial effect; the members' logs have the traceback"
+        super().__init__(f"{command} failed: {reason}" if reason else f"{command} failed{unknown}")
 
 
 class Refused(NoEffect):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from binascii import crc32
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager
 from copy import deepcopy
 from dataclasses import fields, is_dataclass
 from datetime import datetime
@@ -14,11 +14,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import EntryTooLarge
-from quorate.raft.features import RELEASE_LEVEL
+from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
 from quorate.raft.members.checksum_comparison import STATE
 
 from . import answers
-from .determinism import Probe
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .packing import pack, pack_state, unpack_request, unpacker
@@ -242,15 +241,10 @@ class Hooks:
         """
         self._replica.discard(self._machine)
 
-    @contextmanager
-    def probing(self) -> Iterator[Probe]:
-        """Find out whether the last call in this context reaches the real clock or randomness."""
-        usual = self._replica.watchdog
-        probe = self._replica.watchdog = Probe()
-        try:
-            yield probe
-        finally:
-            self._replica.watchdog = usual
+    @property
+    def nondeterministic_calls(self) -> int:
+        """The number of commands and alarms that have asked for the wall clock or randomness."""
+        return self._replica.guard.count
 
     def one_capture(self) -> AbstractContextManager[object]:
         """See `Replica.one_capture`, which covers `comparable` and `trial` too."""
@@ -273,6 +267,7 @@ class Hooks:
         replica = self._replica
         was_first, replica.is_first = replica.is_first, level < LEVEL
         replica.level = level
+        replica.guard.is_strict = level >= TRANSACTION_LEVEL
         replica.has_tables = level >= RELEASE_LEVEL
         if level >= RELEASE_LEVEL:
             replica.schema.expects_switch = True
@@ -317,6 +312,11 @@ class Hooks:
     def last_failure(self) -> str:
         """The last exception caught, or ""."""
         return self._replica.failures.last
+
+    @property
+    def host_dependence(self) -> str:
+        """The last call by which a command or an alarm did I/O or read the environment, with the remedy; or ""."""
+        return self._replica.guard.host_dependence
 
     def assume(self, schema: Any) -> None:
         """See `SchemaInForce.assume`."""

@@ -18,6 +18,7 @@ from quorate.raft.members.releases import PROVISIONAL
 from .alarms import MAX_ALARMS
 from .checks.on_member import CHECK, answer_check
 from .description import DESCRIBE, DESCRIBE_STATE, state_description_of
+from .determinism import install
 from .errors import UNDEFINED, InvalidMachine
 from .hooks import Hooks
 from .packing import pack
@@ -65,7 +66,7 @@ class Machine:
     contain exactly these fields, so setting any other attribute raises `AttributeError`.
 
     Commands must be deterministic. For the time and for random values, call `self.now()`, `self.uuid()` and
-    `self.random()`, which give the same values on every member.
+    `self.random()`, which give the same values on every member. A command that asks Python for them fails.
 
     The class statement takes two options:
 
@@ -113,6 +114,7 @@ class Machine:
             cls._is_named = True
         elif not cls._is_named:
             cls.name = cls.__name__
+        install()
         _specify_or_defer(cls)
 
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
@@ -335,7 +337,8 @@ class Machine:
         inside = self._inside
         before, inside.made_by, inside.version = inside.made_by, version, version
         if before is not None and before < version:
-            self.migrate(before)
+            with inside.guard:
+                self.migrate(before)
 
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""

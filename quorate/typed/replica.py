@@ -25,7 +25,7 @@ from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, 
 from .capture import Capture
 from .carried import Carried
 from .containers import PLAIN, OneOf
-from .determinism import Watchdog
+from .determinism import Guard, Nondeterministic
 from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
@@ -103,7 +103,7 @@ class Replica:
         self.level = FEATURE_LEVEL
         self.alarms = Alarms([])
         self.failures = Failures()
-        self.watchdog = Watchdog()
+        self.guard = Guard(specification.machine, self.failures)
         self._carried = Carried()
         self._shares_capture = False  # see `one_capture`
         self._capture: Capture | None = None
@@ -210,11 +210,10 @@ class Replica:
                     self.checksums.command = declared.stored_name
                     if self.quota.full_bytes and self.level >= RELEASE_LEVEL:
                         self.quota.admit(machine.name, declared.mark.frees)
-                if declared.name in self.watchdog.done or not known.are_commands:
-                    result = declared.call(machine, *arguments)
-                else:
-                    with self.watchdog.watching(machine.name, declared.name, self.failures.is_silent):
+                    with self.guard:
                         result = declared.call(machine, *arguments)
+                else:
+                    result = declared.call(machine, *arguments)
             except Refused as refusal:
                 return answers.refused(refusal, self._encoding(shape), self.level)
             kind = declared.result
@@ -231,7 +230,7 @@ class Replica:
             if not (known.are_commands and self._contains(machine, error)):
                 raise
             self.failures.add(machine.name, f"command {declared.name}", error)
-            return answers.FAILED
+            return answers.located(str(error)) if isinstance(error, Nondeterministic) else answers.FAILED
 
     def _encoding(self, shape: Shape) -> Encoding:
         """Return the encoding of an answer. Below `SCHEMA_LEVEL`, commands answer as earlier releases did."""
@@ -274,7 +273,7 @@ class Replica:
         method = getattr(machine, name)
         self.checksums.has_run = True
         try:
-            with self.watchdog.watching(machine.name, name, self.failures.is_silent):
+            with self.guard:
                 method(*args)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
@@ -284,6 +283,8 @@ class Replica:
             self.failures.add(machine.name, f"alarm {name}", error)
 
     def _contains(self, machine: Replicated, error: Exception) -> bool:
+        if isinstance(error, Nondeterministic):
+            return True  # even with `stop_on_error`, or an upgrade to this level could stop a cluster that worked
         return not (self.is_first or machine._stops_on_error or stops_member(error, self.level))
 
     def change_schema(self, machine: Replicated, payload: bytes) -> bool:

@@ -22,7 +22,7 @@ from quorate.actors.runtime.forks import lockless_property
 from quorate.raft.errors import PortableError
 
 from .annotations import Kinds, annotations_of, check_default, check_unique, in_place, marks_of, since_of, stored_name
-from .answers import RAISED, REFUSED, TOO_EARLY, UNFIT, UNKNOWN, WRONG_ARGUMENT, refusal_from
+from .answers import RAISED, REFUSED, TOO_EARLY, UNDONE, UNFIT, UNKNOWN, WRONG_ARGUMENT, refusal_from
 from .checks.arguments import ArgumentChecks, checks_of
 from .declarations import Mark
 from .encoding import REQUEST_2, VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
@@ -267,6 +267,8 @@ def error_of(refusal: Refusal, place: str, is_command: bool) -> Exception:
         return WrongArgument(f"{place}: {details[0]}")
     if refusal.code == TOO_EARLY:
         return NeedsVersion(place, *details)
+    if refusal.code == UNFIT and UNDONE in details[1:]:
+        return CommandFailed(place, details[0].rstrip())
     if refusal.code == UNFIT and RAISED in details[1:]:
         return CommandFailed(place)
     if refusal.code == UNFIT:

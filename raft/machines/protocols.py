@@ -233,7 +233,7 @@ class ResultChecksums(Protocol):
     answered_index: int
     is_outvoted: bool
     heal: Callable[[int, str], bool]
-    replies: Callable[[], Iterable[bytes]]
+    replies: Callable[[Callable[[bytes], bytes]], Iterable[bytes]]
 
     def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...
 
@@ -272,12 +272,6 @@ class ReplicatedRelease(Protocol):
     def contradict(self, index: int, what: str) -> None: ...
 
     def diverge(self, index: int, what: str) -> None: ...
-
-
-class DeterminismProbe(Protocol):
-    """Tells whether a command has reached the real clock or randomness."""
-
-    has_found: bool
 
 
 class TypedMachine(Protocol):
@@ -371,7 +365,8 @@ class TypedMachine(Protocol):
 
     def initial_copy(self) -> Any: ...
 
-    def probing(self) -> AbstractContextManager[DeterminismProbe]: ...
+    @property
+    def nondeterministic_calls(self) -> int: ...
 
     def take_skipped(self) -> str: ...
 

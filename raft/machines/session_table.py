@@ -23,7 +23,7 @@ from .snapshot_reader import MalformedSnapshot, Reader
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
 # The outcome of an entry, as reported to its proposer.
 APPLIED = "applied"
@@ -308,13 +308,17 @@ class SessionTable:
         if self._reply_bytes > self._limits.reply_bytes and self.is_agreed:
             self._free_space()
 
-    def snapshot(self) -> "Iterator[bytes]":
-        """Return the current sessions as an iterable of bytes. Later commands do not affect it."""
+    def snapshot(self, convert: "Callable[[bytes], bytes] | None" = None) -> "Iterator[bytes]":
+        """Return the current sessions as an iterable of bytes. Later commands do not affect it.
+
+        Args:
+            convert: applied to each kept result, for a snapshot that is only compared.
+        """
         sessions = [
             (id, session.used_ms, session.lowest, session.replies.copy(), session.dropped)
             for id, session in sorted(self._sessions.items())
         ]
-        return _encode(sessions, self._limits if self.is_agreed else None)
+        return _encode(sessions, self._limits if self.is_agreed else None, convert)
 
     def restore(self, read: "Reader") -> None:
         """Replace the sessions, and the limits, with those of a snapshot.
@@ -444,13 +448,19 @@ def _check(id: int, used_ms: int, lowest: int, replies: "list[tuple[int, str, by
 
 
 def _encode(
-    sessions: "list[tuple[int, int, int, dict[int, Reply], int]]", limits: "SessionLimits | None"
+    sessions: "list[tuple[int, int, int, dict[int, Reply], int]]",
+    limits: "SessionLimits | None",
+    convert: "Callable[[bytes], bytes] | None",
 ) -> "Iterator[bytes]":
     if limits is not None:
         yield _WITH_LIMITS + limits.encode()
     yield len(sessions).to_bytes(8, "big")
     for id, used_ms, lowest, kept, dropped in sessions:
         replies = [(sequence, reply.outcome, reply.value) for sequence, reply in sorted(kept.items())]
+        if convert is not None:
+            replies = [
+                (at, outcome, convert(value) if type(value) is bytes else value) for at, outcome, value in replies
+            ]
         known = (id, used_ms, lowest, replies)
         record = result_codec.encode(known if limits is None else (id, used_ms, lowest, replies, dropped))
         yield len(record).to_bytes(8, "big") + record

@@ -1,21 +1,26 @@
 """A replay that contradicts its notes is refused, also if the code's fingerprint is the same."""
 
+from io import StringIO
+
 import pytest
 
 from quorate.actors.errors import ReplayDiffers
+from quorate.raft.features import FEATURE_LEVEL, TRANSACTION_LEVEL
 from tests.deploys.releases import Releases
 from tests.support.logs import captured_log
 from tests.support.scenario import Scenario
 
 pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots")]
 
-# The fingerprint covers no environment variable.
+# These stand for the environment: no fingerprint covers them, and the simulator does not object to them.
+BANNED, ERAS_PASSED = StringIO(), StringIO()
+
 SHOP = """
-import os, random, time
+import random, time
 from quorate import Machine, Refused, command
 
 def is_valid(name):
-    return name != os.environ.get("BANNED")
+    return name != BANNED.getvalue()
 
 class Shop(Machine):
     users: list[str]
@@ -41,7 +46,7 @@ class Shop(Machine):
 
     @command
     def register_timed(self, name: str) -> int:
-        now = time.time_ns()
+        now = time.perf_counter_ns()
         self.register(name)
         return now
 
@@ -52,15 +57,15 @@ class Shop(Machine):
 
     @command
     def try_register_timed(self, name: str) -> tuple[bool, int]:
-        return self.try_register(name), time.time_ns()
+        return self.try_register(name), time.perf_counter_ns()
 
     @command
     def clock(self) -> int:
-        return time.time_ns()
+        return time.perf_counter_ns()
 
     @command
     def era(self) -> int:
-        return int(time.time()) // 10**12 + int(os.environ.get("ERAS_PASSED", 0))
+        return int(time.time()) // 10**12 + len(ERAS_PASSED.getvalue())
 
     @command
     def coin(self) -> bool:
@@ -68,13 +73,19 @@ class Shop(Machine):
 
     @command
     def ticket(self) -> int:
-        self.tickets.append(time.time_ns())
+        self.tickets.append(time.perf_counter_ns())
         return self.tickets[-1]
 """
 
 
+def set_to(variable, value):
+    variable.seek(0)
+    variable.truncate()
+    variable.write(value)
+
+
 def compiled(source):
-    names = {"__name__": "shop"}
+    names = {"__name__": "shop", "BANNED": BANNED, "ERAS_PASSED": ERAS_PASSED}
     exec(source, names)
     return names["Shop"]
 
@@ -126,11 +137,22 @@ class Service:
         self._refusal = error
 
 
+@pytest.fixture(autouse=True)
+def _empty_environment():
+    set_to(BANNED, "")
+    set_to(ERAS_PASSED, "")
+
+
+@pytest.fixture
+def level():
+    return FEATURE_LEVEL
+
+
 @pytest.fixture(params=["from the start", "from a snapshot"])
-def service(request):
+def service(request, level):
     """A service with one user, whose replays begin at the start of the log or at a snapshot."""
     releases = Releases(compiled(SHOP))
-    with Scenario(1, machine=releases, compare_ms=60_000, snapshot_entries=10_000) as cluster:
+    with Scenario(1, machine=releases, compare_ms=60_000, snapshot_entries=10_000, feature_level=level) as cluster:
         service = Service(cluster, releases)
         service.call("register", "ann")
         if request.param == "from a snapshot":
@@ -143,39 +165,39 @@ def service(request):
 
 @pytest.mark.parametrize("command", ["register", "try_register", "register_timed", "try_register_measured"])
 @pytest.mark.parametrize("has_clock", [False, True])
-def test_changed_environment_is_refused_at_every_start_with_nothing_changed(service, monkeypatch, command, has_clock):
+def test_changed_environment_is_refused_at_every_start_with_nothing_changed(service, command, has_clock):
     if has_clock:
         service.call("clock")
     service.call(command, "bob")
     service.cluster.run(100)
     before = service.host.notes.read(), service.host.snapshot_index
 
-    monkeypatch.setenv("BANNED", "bob")
+    set_to(BANNED, "bob")
     for _ in range(3):
         assert f"changes the result of {command}, so something that Shop uses has changed" in service.restart()
         assert (service.host.notes.read(), service.host.snapshot_index) == before
 
-    monkeypatch.delenv("BANNED")
+    set_to(BANNED, "")
     assert not service.restart()
     assert service.users == ["ann", "bob"]
 
     service.take_snapshot()  # the remedy: a clean stop
-    monkeypatch.setenv("BANNED", "bob")
+    set_to(BANNED, "bob")
     assert not service.restart()
     assert service.users == ["ann", "bob"]
 
 
-def test_call_that_was_refused_does_not_take_effect_in_a_replay(service, monkeypatch):
-    monkeypatch.setenv("BANNED", "bob")
+def test_call_that_was_refused_does_not_take_effect_in_a_replay(service):
+    set_to(BANNED, "bob")
     service.call("register_timed", "bob")
-    monkeypatch.delenv("BANNED")
+    set_to(BANNED, "")
 
     assert "the result of register_timed" in service.restart()
 
 
-def test_loss_needs_to_be_accepted_only_once(service, monkeypatch):
+def test_loss_needs_to_be_accepted_only_once(service):
     service.call("register", "bob")
-    monkeypatch.setenv("BANNED", "bob")
+    set_to(BANNED, "bob")
     assert "set accept-changes to results" in service.restart()
 
     assert not service.restart(accepted=("results",))
@@ -183,16 +205,16 @@ def test_loss_needs_to_be_accepted_only_once(service, monkeypatch):
     assert service.users == ["ann"]
 
 
-def test_digest_refuses_a_loss_that_no_result_shows(service, monkeypatch):
+def test_digest_refuses_a_loss_that_no_result_shows(service):
     service.call("clock")
     service.call("register_quietly", "bob")
     service.cluster.run(70_000)
-    monkeypatch.setenv("BANNED", "bob")
+    set_to(BANNED, "bob")
 
     assert "the field users" in service.restart()
 
 
-def test_refused_replay_notes_no_results_of_its_own(service, monkeypatch):
+def test_refused_replay_notes_no_results_of_its_own(service):
     notes = service.host.notes
     service.cluster.run(100)
     before = notes.read()
@@ -206,22 +228,24 @@ def test_refused_replay_notes_no_results_of_its_own(service, monkeypatch):
     service.cluster.kill("n1")
     notes.replace(notes.read().replace(lost, b""))  # as if the disk was full for a moment
 
-    monkeypatch.setenv("BANNED", "bob")
+    set_to(BANNED, "bob")
     service.host.is_overloaded = True  # one command a batch, so the replay lasts long enough to write notes
     assert "the result of register" in service.restart()
 
-    monkeypatch.delenv("BANNED")
+    set_to(BANNED, "")
     assert not service.restart()
     assert service.users == ["ann", "bob", "cat"]
 
 
-@pytest.mark.parametrize("command", ["clock", "era", "coin"])
-def test_command_that_merely_returns_the_time_or_chance_restarts_with_a_warning(service, monkeypatch, command):
+@pytest.mark.parametrize(
+    ("command", "level"), [("clock", FEATURE_LEVEL), ("era", TRANSACTION_LEVEL - 1), ("coin", TRANSACTION_LEVEL - 1)]
+)
+def test_command_that_merely_returns_the_time_or_chance_restarts_with_a_warning(service, command):
     for number in range(40):
         service.call(command)
         service.call("register", f"user {number}")
     service.cluster.run(70_000)
-    monkeypatch.setenv("ERAS_PASSED", "1")
+    set_to(ERAS_PASSED, "1")
 
     with captured_log() as lines:
         assert not service.restart()
@@ -234,7 +258,7 @@ def test_command_that_merely_returns_the_time_or_chance_restarts_with_a_warning(
 def test_returning_the_time_does_not_excuse_an_edit(service):
     service.call("try_register_timed", "bob")
 
-    assert "the code of Shop has changed" in service.restart(SHOP.replace('os.environ.get("BANNED")', '"bob"'))
+    assert "the code of Shop has changed" in service.restart(SHOP.replace("BANNED.getvalue()", '"bob"'))
     assert not service.restart()
     assert service.users == ["ann", "bob"]
 
@@ -245,10 +269,11 @@ def test_returning_the_time_does_not_excuse_an_edit_at_level_6():
         service = Service(cluster, releases)
         service.call("try_register_timed", "bob")
 
-        assert "the code of Shop has changed" in service.restart(SHOP.replace('os.environ.get("BANNED")', '"bob"'))
+        assert "the code of Shop has changed" in service.restart(SHOP.replace("BANNED.getvalue()", '"bob"'))
         cluster.abandon()
 
 
+@pytest.mark.parametrize("level", [TRANSACTION_LEVEL - 1])
 def test_reading_the_clock_does_not_excuse_an_edit(service):
     service.call("era")
 

@@ -187,7 +187,7 @@ def test_large_integer_of_an_earlier_release_may_have_been_rounded(check):
 
 
 def test_nondeterminism_is_a_problem_but_a_failed_call_is_not(check, monkeypatch, tmp_path):
-    source = BANK.replace("{self.uuid()}", "{__import__('os').urandom(8)}")
+    source = BANK.replace("{self.uuid()}", "{__import__('time').perf_counter_ns()}")
     code, output = check(source, crashed(release(monkeypatch, source), tmp_path / "random"))
     assert code == 1
     assert "the result of remind in Bank, because that command is not deterministic" in output

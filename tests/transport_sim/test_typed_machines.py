@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import pytest
 
@@ -85,6 +85,29 @@ def test_traces_show_calls_and_results_in_source_code_syntax():
 def test_state_machine_bug_is_detected():
     with pytest.raises(SimulationFailed):
         runs(Forgetful, one_at_a_time, one_at_a_time, invariant=adds_up, seeds=30)
+
+
+@pytest.mark.contract("T8")
+@pytest.mark.parametrize(("call", "source"), [("look", "os.environ"), ("later", "os.environ"), ("roll", "uuid.uuid4")])
+def test_use_of_the_environment_or_of_randomness_fails_the_simulation(call, source):
+    class Curious(Machine):
+        @command
+        def look(self) -> None:
+            os.getenv("PRICE")
+
+        @command
+        def later(self) -> None:
+            self.alarm(1, self.look)
+
+        @command
+        def roll(self) -> None:
+            uuid4()
+
+    def caller(client):
+        yield getattr(Curious.on(client), call)()
+
+    with pytest.raises(SimulationFailed, match=rf"calls {source} at transport_sim/test_typed_machines.py:\d+"):
+        Simulation(0, 3, seconds=5, machine=Curious, clients=[caller], second_process=False).run().check()
 
 
 def test_uncaught_refusal_in_a_client_process_fails_the_simulation():

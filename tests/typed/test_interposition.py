@@ -1,13 +1,16 @@
 """Intercepting a function that is written in C."""
 
 import copy
+import gc
 import inspect
 import math
 import pickle
+from datetime import date, datetime
 from functools import partial
 
 import pytest
 
+from quorate.typed.determinism import install
 from quorate.typed.interposition import intercept, set_on_type
 from quorate.typed.safety.fingerprints import fingerprint
 
@@ -30,6 +33,26 @@ def test_every_reference_is_intercepted_and_looks_as_before():
     assert calls == [0] * 4
     assert looks() == before
     assert pickle.loads(pickle.dumps(function)) is copy.deepcopy(function) is math.erfc
+
+
+def test_each_kept_class_method_is_a_new_object_as_fingerprints_expect():
+    install()
+
+    kept = [datetime.now for _ in range(5)]
+
+    assert len(set(map(id, kept))) == 5
+    assert {type(each) for each in kept} == {type(datetime.now)}
+
+
+def test_class_methods_neither_leak_nor_pass_their_class_on():
+    install()
+    cls = type(date.today)
+
+    for _ in range(2000):
+        date.today(), datetime.today()
+
+    assert sum(type(each) is cls for each in gc.get_referrers(date, datetime)) < 100
+    assert not any(type(each) is cls for each in ["".format for _ in range(100)])
 
 
 def test_function_in_python_is_rejected():

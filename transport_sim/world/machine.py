@@ -182,6 +182,7 @@ class Machine:
             raise self._raised(
                 error, f"raises {format_error(error)} when log time advances, on every member"
             ) from error
+        self._check_is_isolated()
         # No client would ever see this exception.
         if self.typed is not None and self.typed.failures > failures and not self.is_provisional:
             raise self._broken(f"raises {self.typed.inner.last_failure} when log time advances, on every member")
@@ -206,6 +207,7 @@ class Machine:
             raise self._raised(
                 error, f"raises {format_error(error)} when it applies {command_text}, on every member"
             ) from error
+        self._check_is_isolated()
         answer = self._answer(value)
         if self._journal is not None:
             encoded = answer.problem.encode() if answer.encoded is None else answer.encoded
@@ -220,6 +222,11 @@ class Machine:
 
     def _applied(self, payload: bytes) -> None:
         """Check the inner machine after a command."""
+
+    def _check_is_isolated(self) -> None:
+        """Fail the run if the machine has asked the host for something: simulated members would all get the same."""
+        if self.typed is not None and self.typed.inner.host_dependence:
+            raise self._broken(self.typed.inner.host_dependence)
 
     def _answer(self, value: object) -> Answer:
         position = len(self.commands)

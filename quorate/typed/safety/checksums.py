@@ -17,6 +17,7 @@ from quorate.actors.runtime.slices import pause
 from quorate.raft.errors import StateDiffers
 from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
 
+from ..answers import comparable
 from ..packing import pack, unpack
 from ..snapshots import ALARMS, LINKED, ROWS, Continuation
 
@@ -54,14 +55,14 @@ class Checksums:
         answered_index: the last entry whose result this replica has given to a caller.
         is_outvoted: whether a majority has contradicted results that callers got from this replica.
         heal: called with the index and a description of a difference; see `Healing.begin`.
-        replies: returns the sessions' snapshot, which has the replies that are kept for retries.
+        replies: returns the sessions' snapshot, given a function that converts each reply that is kept for retries.
     """
 
     def __init__(self, machine: str, release: ReplicatedRelease) -> None:
         self.answered_index = 0
         self.is_outvoted = False
         self.heal: Callable[[int, str], bool] = lambda index, where: False
-        self.replies: Callable[[], Iterable[bytes]] = tuple
+        self.replies: Callable[[Callable[[bytes], bytes]], Iterable[bytes]] = lambda convert: ()
         self._release = release
         self._outvoted_index = 0
         self._previous_index = 0  # of the comparison of results before the last
@@ -107,7 +108,7 @@ class Checksums:
         It covers the message of a refusal too, whereas `results` covers only its code.
         """
         checksum = 0
-        for chunk in self.replies():
+        for chunk in self.replies(comparable):
             checksum = crc32(chunk, checksum)
             pause()
         return checksum.to_bytes(4)

@@ -62,10 +62,10 @@ class SecondReplay:
         typed = _typed(spare)
         outcomes: list[int] = []
         typed.checksums.outcomes = outcomes
-        with typed.probing() as probe:
-            spare.apply(last)
+        before = typed.nondeterministic_calls
+        spare.apply(last)
         typed.checksums.outcomes = None
-        return Outcome(outcomes[2] if outcomes else None, probe.has_found)
+        return Outcome(outcomes[2] if outcomes else None, typed.nondeterministic_calls > before)
 
     def fields_table(self) -> bytes:
         """Return the checksums of the fields after all recorded entries."""
