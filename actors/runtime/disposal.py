@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections import Counter, OrderedDict, defaultdict, deque
+from collections import OrderedDict, deque
 from collections.abc import Iterable
-from itertools import chain, repeat, starmap
+from itertools import chain, repeat
 from typing import Any
 
 from .slices import RUN_ITEMS, can_pause, pause
 
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes, type))
-_SHRINKABLE = frozenset((dict, defaultdict, Counter, OrderedDict, list, set, deque))
+_SHRINKABLE: tuple[Any, ...] = (OrderedDict, dict, list, set, deque)  # and their subclasses
 
 
 def _references_to_last(values: list[Any]) -> int:
@@ -47,14 +47,17 @@ def dispose(garbage: list[Any], small: Iterable[type] = ()) -> None:
 def _take_apart(garbage: list[Any], leaves: frozenset[type]) -> int:
     """Replace the last object with its contents, or take a run of items out of it; return how many there were."""
     value = garbage[-1]
-    if type(value) not in _SHRINKABLE or len(value) <= RUN_ITEMS:
+    cls = type(value)
+    if not issubclass(cls, _SHRINKABLE) or len(value) <= RUN_ITEMS:
         contents = gc.get_referents(garbage.pop())
-        if len(contents) > RUN_ITEMS and type(value) not in _SHRINKABLE:  # such as a tuple
+        if len(contents) > RUN_ITEMS and not issubclass(cls, _SHRINKABLE):  # such as a tuple
             garbage.append(contents)
             return len(contents)
-    elif isinstance(value, dict):
-        contents = list(chain.from_iterable(starmap(value.popitem, repeat((), RUN_ITEMS))))
     else:
-        contents = list(starmap(value.pop, repeat((), RUN_ITEMS)))
+        base = next(each for each in _SHRINKABLE if issubclass(cls, each))
+        if issubclass(base, dict):
+            contents = list(chain.from_iterable(map(base.popitem, repeat(value, RUN_ITEMS))))
+        else:
+            contents = list(map(base.pop, repeat(value, RUN_ITEMS)))
     garbage += [each for each in contents if type(each) not in leaves]
     return len(contents)

@@ -66,6 +66,18 @@ def holding(lock: AbstractContextManager[object]) -> Iterator[None]:
             current.locks = current.locks[:-1]
 
 
+@contextmanager
+def without_pauses() -> Iterator[None]:
+    """Keep `pause` from ending the slice, because the state is half changed. Only work under `steps` needs this."""
+    current = getcurrent()
+    assert type(current) is _Work
+    is_late, current.is_late = current.is_late, bool
+    try:
+        yield
+    finally:
+        current.is_late = is_late
+
+
 def can_pause() -> bool:
     """Whether the caller runs under `steps`."""
     return type(getcurrent()) is _Work

@@ -108,7 +108,7 @@ class Problem(PortableError):
     """An error response. Routes raise it; middleware sends its `response()`.
 
     Args:
-        status: the HTTP status, which also determines the field `effect`.
+        status: the HTTP status, which determines the field `effect` unless `members` has that.
         name: the last part of the problem type, such as "key-not-found".
         members: further fields of the JSON object, which RFC 9457 calls extension members.
     """
@@ -127,6 +127,8 @@ class Problem(PortableError):
         """Return the problem that reports an exception."""
         if isinstance(error, Problem):
             return error
+        if type(error) is errors.CommandFailed:
+            return cls(*TABLE[errors.CommandFailed], str(error), effect="none")
         for kind in type(error).__mro__:
             if kind in TABLE:
                 return cls(*TABLE[kind], str(error))

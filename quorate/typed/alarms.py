@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from dataclasses import dataclass, field, replace
+from functools import partial
 from heapq import heapify, heappop, heappush, merge
 from typing import Any, NamedTuple
 
@@ -12,12 +13,14 @@ from quorate.actors.runtime.slices import in_runs
 
 from .carried import Carried
 from .containers import PLAIN, Natural
-from .encoding import VALUE_2, Encoding, Misfit
+from .encoding import VALUE_2, Encoding, Misfit, RemovedFields
+from .errors import WrongState
 from .packing import pack_state, unpacker
 from .runs import drained, paced
 from .safety.in_force import SchemaInForce
 from .scalars import Choice
 from .specification import Specification
+from .transactions.journal import current, stable
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
@@ -124,12 +127,47 @@ def call_of(
     return name, tuple([kind.read(each, encoding) for kind, each in zip(kinds, encoded, strict=True)])
 
 
+def check_calls(schema: SchemaInForce, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
+    """Raise `WrongState` if an alarm from below feature level 6 could not be restored at that level."""
+    try:
+        for method, count in {(method, len(args)) for _, method, args in paced(saved) if not method.endswith(TYPED)}:
+            schema.own.check_call(method_of(schema, Alarm(method, ())), count)
+    except TypeError as error:
+        raise WrongState(
+            f"{schema.own.machine.name}: {error}; correct the class, or wait until the alarm is due"
+        ) from None
+
+
+def restored_alarm(
+    schema: SchemaInForce, view: Specification | None, alarm: Alarm, signature: Any, carried: Carried
+) -> Alarm | str:
+    """Return a saved alarm as this class would set it, or else why it cannot."""
+    name, cls = method_of(schema, alarm), schema.own.machine
+    problem = f"which {cls.__name__} does not define; keep the method until the alarm has fired"
+    try:
+        if hasattr(cls, name):
+            problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
+            if signature:
+                check_meaning(schema, alarm, signature)
+            removed = RemovedFields(cls.oldest, 1, {}, has_schema=schema.shape is not None)
+            _, args = call_of(schema, alarm, replace(VALUE_2, removed=removed, carried=carried), view)
+            if schema.schema is not None:  # earlier releases set alarms without this check
+                schema.own.check_call(name, len(args))
+            return encode_again(schema, alarm, name, args, carried)
+    except (Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+        pass
+    return f"an alarm in the snapshot calls {name}, {problem}"
+
+
 def _saved(alarm: Alarm) -> tuple[Any, ...]:
     return (alarm.args[0].data,) if alarm.args and type(alarm.args[0]) is Packed else alarm.args
 
 
 def _duplicate(alarm: Alarm, number: int) -> Alarm:
     return Alarm(alarm.method, (*alarm.args, number)) if number and alarm.method.endswith(TYPED) else alarm
+
+
+_Timer = tuple[int, int, Alarm]  # with its due time and its sequence number
 
 
 class Alarms:
@@ -148,8 +186,8 @@ class Alarms:
 
     def __init__(self, pending: list[tuple[int, Alarm]]) -> None:
         self.due_ms: int | None = None
-        self._set: dict[Alarm, tuple[int, int]] = {}  # due time and sequence number
-        self._heap: list[tuple[int, int, Alarm]] = []  # includes cancelled and rescheduled alarms
+        self._set: dict[Alarm, _Timer] = {}
+        self._heap: list[_Timer] = []  # includes cancelled and rescheduled alarms
         self._number = 0
         later = Counter(alarm for _, alarm in paced(pending))
         for due_ms, alarm in paced(drained(pending)):
@@ -163,25 +201,37 @@ class Alarms:
 
     def has_typed(self) -> bool:
         """Whether any alarm is `TYPED`."""
-        return any(alarm.method.endswith(TYPED) for alarm in paced(self._set))
+        return any(alarm.method.endswith(TYPED) for alarm in paced(stable(self._set)))
 
     def set(self, alarm: Alarm, due_ms: int) -> None:
         """Set or reschedule an alarm."""
+        self._log(alarm)
         self._number += 1
-        self._set[alarm] = due_ms, self._number
-        heappush(self._heap, (due_ms, self._number, alarm))
-        if len(self._heap) > 2 * len(self._set) + SPARE:
-            self._heap = [(due_ms, number, alarm) for alarm, (due_ms, number) in self._set.items()]
-            heapify(self._heap)
-        self._look()
+        self._put(alarm, (due_ms, self._number, alarm))
 
     def cancel(self, alarm: Alarm) -> bool:
         """Cancel an alarm; return whether it was set."""
         count = 0
-        while self._set.pop(_duplicate(alarm, count), None):
+        while (each := _duplicate(alarm, count)) in self._set:
+            self._log(each)
+            self._put(each, None)
             count += 1
-        self._look()
         return count > 0
+
+    def _log(self, alarm: Alarm) -> None:
+        if (journal := current.get()) is not None:
+            journal.log((partial(self._put, alarm, self._set.get(alarm)),))
+
+    def _put(self, alarm: Alarm, timer: _Timer | None) -> None:
+        if timer is None:
+            self._set.pop(alarm, None)
+        else:
+            self._set[timer[2]] = timer  # equal alarms may differ, as 1 does from 1.0
+            heappush(self._heap, timer)
+            if len(self._heap) > 2 * len(self._set) + SPARE:
+                self._heap = list(self._set.values())
+                heapify(self._heap)
+        self._look()
 
     def take(self) -> Alarm:
         """Pop the next alarm, which must exist. Ties fire in the order in which they were set."""
@@ -192,13 +242,13 @@ class Alarms:
     def saved(self) -> list[tuple[int, str, tuple[Any, ...]]]:
         """Return (due time, method, arguments) for every alarm, in firing order."""
         runs = [
-            drained(sorted((due_ms, number, alarm) for alarm, (due_ms, number) in run))
-            for run in in_runs(self._set.items())
+            drained(sorted((due_ms, number, alarm) for alarm, (due_ms, number, _) in run))
+            for run in in_runs(stable(self._set.items()))
         ]
         return [(due_ms, alarm.method, _saved(alarm)) for due_ms, _, alarm in paced(merge(*runs))]
 
     def _look(self) -> None:
         heap = self._heap
-        while heap and self._set.get(heap[0][2]) != heap[0][:2]:
+        while heap and self._set.get(heap[0][2]) is not heap[0]:
             heappop(heap)
         self.due_ms = heap[0][0] if heap else None

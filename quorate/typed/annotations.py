@@ -27,8 +27,8 @@ from .containers import Items, Mapping, Natural, OneOf, OrNone, Row
 from .errors import UNDEFINED, InvalidMachine, undefined_name_error
 from .kinds import Composite, Kind, reachable
 from .records import Field, Models, Named, Record, Tuples, TypedDicts
-from .scalars import ADDRESSES, CONVERTED, PLAIN_TYPES, Choice, EnumValues, Member, Plain, Urls, is_url
-from .type_names import written
+from .scalars import ADDRESSES, CONVERTED, PLAIN_TYPES, Choice, EnumValues, Member, Plain, Urls
+from .type_names import is_url, written
 
 NONE = type(None)
 

@@ -58,6 +58,9 @@ def comparable(answer: bytes) -> bytes:
     return answer
 
 
+FAILED_WITHOUT_EFFECT = undone("it raised an exception; the members' logs have the traceback")
+
+
 def refused(refusal: Refused, encoding: Encoding, level: int) -> bytes:
     """Encode a `Refused` raised by the machine's code. Attributes that cannot be serialized are omitted."""
     text = str(refusal).encode(errors="backslashreplace").decode()

@@ -112,6 +112,13 @@ class Carried:
         self._records[id(record)] = self._last_kept[owner]
         self._instances.append(record)
 
+    def follow(self, replaced: dict[int, tuple[Any, Any]]) -> None:
+        """Pass the data of records on to their copies. `replaced` has each copy first, by its original's id."""
+        for key, (copy, _) in paced(replaced.items() if self._records else ()):
+            if key in self._records:
+                self._records[id(copy)] = self._records[key]
+                self._instances.append(copy)
+
     def of(self, record: object, encoding: Encoding) -> dict[str, Any]:
         """Return the encoded fields that were kept for a record."""
         kept = self._records.get(id(record), {})

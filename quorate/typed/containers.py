@@ -22,14 +22,14 @@ from .runs import (
     Column,
     Long,
     drained,
-    keys_of,
     paced,
     sorted_run,
     take_plain,
-    values_of,
 )
 from .scalars import Choice, Plain, as_base
 from .tables import Table, Written, are_all
+from .transactions.classes import STANDARD, class_of
+from .transactions.journal import stable
 from .type_names import canonical
 
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
@@ -61,16 +61,19 @@ class Natural(Composite):
         cls = type(value)
         if cls in PLAIN:
             return value
+        cls = STANDARD.get(cls, cls)
         if cls is not list and cls is not dict and type(plain := as_base(value, encoding)) in PLAIN:
             return plain
         inside = encoding.inside(value)
         if encoding.budget is not None and cls in self.classes and not encoding.budget.admits(len(value)):
-            if cls is list or {str}.issuperset(map(type, paced(value))):
+            if cls is list or {str}.issuperset(map(type, paced(stable(value)))):
                 return take_plain(value, convert, inside)
         elif encoding.is_sliced and cls in self.classes:
             pause()
             if len(value) > MAX_RUN_ITEMS:
                 return self._read_long(value, inside)
+        if encoding.budget is not None and cls is dict:
+            value = dict(value)  # a `Long` inside it may pause
         if cls is list:
             return [item if type(item) in PLAIN else convert(item, inside) for item in value]
         if cls is dict and {str}.issuperset(map(type, value)):
@@ -106,13 +109,13 @@ class Items(Composite):
         self._item = item
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        if type(value) is not self._class:
+        if class_of(value) is not self._class:
             raise Misfit(self.text, value)
         if self._class is deque and value.maxlen is not None:
             raise Misfit(f"{self.text} without maxlen, which would be lost", value)
         if encoding.budget is None or encoding.budget.admits(len(value)):
-            return self._item.take_all(value, encoding)
-        runs = encoding.budget.runs(value)
+            return self._item.take_all(list(value), encoding)  # copied, because a `Long` inside it may pause
+        runs = encoding.budget.runs(stable(value))
         if self.is_sorted:
             return self._sorted_runs(
                 [self._as_restored(self._item.take_all(run, encoding), encoding) for run in runs], encoding
@@ -260,10 +263,10 @@ class Mapping(Composite):
         self._item = item
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
-        if type(value) is not self._class:
+        if class_of(value) is not self._class:
             raise Misfit(self.text, value)
-        if type(value) is defaultdict and not self._is_own(value.default_factory, encoding):
-            raise Unacceptable("must have the empty value of its items' type as its default")
+        if self._class is defaultdict:
+            self.check_factory(value, encoding)
         budget = encoding.budget
         if budget is None:
             return _alternating(self._key.take_all(value, encoding), self._item.take_all(value.values(), encoding))
@@ -271,8 +274,8 @@ class Mapping(Composite):
             return _alternating(
                 self._key.take_all([*value], encoding), self._item.take_all([*value.values()], encoding)
             )
-        keys = [column_at("[…]", self._key, run, encoding) for run in budget.runs(keys_of(value))]
-        items = [column_at("[…]", self._item, run, encoding) for run in budget.runs(values_of(value))]
+        keys = [column_at("[…]", self._key, run, encoding) for run in budget.runs(stable(value))]
+        items = [column_at("[…]", self._item, run, encoding) for run in budget.runs(stable(value.values()))]
         return Long(2 * len(value), [partial(_write_pairs, *columns) for columns in zip(keys, items, strict=True)])
 
     def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
@@ -282,6 +285,11 @@ class Mapping(Composite):
             lengths = tuple([2 * len(value) for value in values])
             return lambda encoding: _divided(_alternating(keys(encoding), items(encoding)), lengths)
         return super().take_column(values, encoding)
+
+    def check_factory(self, value: defaultdict[Any, Any], encoding: Encoding) -> None:
+        """Raise `Unacceptable` if a restore would give a `defaultdict` another default."""
+        if not self._is_own(value.default_factory, encoding):
+            raise Unacceptable("must have the empty value of its items' type as its default")
 
     def _is_own(self, factory: Callable[[], Any] | None, encoding: Encoding) -> bool:
         empty = self._item.empty
@@ -514,6 +522,11 @@ class OneOf(Kind):
         if isinstance(choice, Misfit):
             raise copy(choice)
         return choice
+
+    def alternative_of(self, value: Any, encoding: Encoding) -> Kind:
+        """Return the alternative as which a value is stored."""
+        name, _ = self.take(value, encoding)
+        return self._kind(name)
 
     def _first_fit(self, value: Any, encoding: Encoding) -> list[Any]:
         if not encoding.is_strict:

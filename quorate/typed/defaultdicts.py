@@ -1,26 +1,23 @@
-"""Keeps queries from changing the state by reading a missing key of a `defaultdict`.
+"""Keeps queries from adding keys to a `defaultdict` below feature level 8, where its changes are not journaled.
 
-A command may store a plain `defaultdict` anywhere, and nothing can intercept its insertions. So a query runs as usual,
-and the keys that it added are removed afterwards: they are the last ones in their dict.
+A query runs as usual, and the keys that it added are removed afterwards: they are the last ones in their dict.
 """
 
 from __future__ import annotations
 
 from collections import abc, defaultdict
 from collections.abc import Callable, Iterable
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from itertools import chain
 from typing import Any, NoReturn
-from weakref import WeakSet
-
-from quorate.actors.runtime.forks import on_fork
-from quorate.actors.runtime.native_threads import original
 
 from .answers import UNFIT
 from .containers import Mapping, Row
 from .kinds import Composite, Kind, reachable
 from .packing import pack
 from .records import Field, Named
+from .transactions.classes import class_of
+from .transactions.journal import current
 
 _Query = Callable[[Any], bytes]  # runs on a machine, and returns the encoded answer
 _Sizes = list[tuple[list[Any], list[int]]]  # batches of defaultdicts, and their lengths before the query
@@ -28,40 +25,27 @@ _UNFIT = pack(UNFIT)
 
 
 class DefaultDicts:
-    """Answers the queries of one machine class.
-
-    Attributes:
-        lock: hold it to read the state outside a command, because another thread's query may have added keys.
-    """
+    """Answers the queries of one machine class."""
 
     def __init__(self, fields: abc.Collection[Field]) -> None:
         kinds = set(reachable(field.kind for field in fields))
         own = {kind for kind in kinds if isinstance(kind, Mapping) and defaultdict in kind.classes}
         self._holders = {kind for kind in kinds if own and not own.isdisjoint(reachable([kind]))}
         self._fields = [(field.attribute, field.kind) for field in fields if field.kind in self._holders]
-        self.lock: Any = original("_thread", "RLock")() if own else nullcontext()
-        if own:
-            _locking.add(self)
 
     def answer(self, machine: object, query: _Query) -> bytes:
         """Run a query, and return its encoded answer."""
         if not self._fields:
             return query(machine)
-        with self.lock:
-            # Most queries look up a few keys, and should not pay for finding every nested defaultdict.
-            with suppress(_NeedsDict):
-                return self._undone(self._by_key, machine, query)
-            return self._undone(self._whole, machine, query)
-
-    def _undone(self, run: Callable[[object, _Query, _Sizes], bytes], machine: object, query: _Query) -> bytes:
         sizes: _Sizes = []
-        try:
-            answer = run(machine, query, sizes)
-            _shrink(sizes)  # not in a `finally`, where Ctrl-C could leave it half done
-        except BaseException:
-            _shrink(sizes)
-            raise
-        return answer
+        journal = current.get()
+        assert journal is not None
+        journal.log((_shrink, sizes))
+        # Most queries look up a few keys, and should not pay for finding every nested defaultdict.
+        with suppress(_NeedsDict):
+            return self._by_key(machine, query, sizes)
+        _shrink(sizes)
+        return self._whole(machine, query, sizes)
 
     def _whole(self, machine: object, query: _Query, sizes: _Sizes) -> bytes:
         self._measure([(kind, [getattr(machine, name)]) for name, kind in self._fields], sizes)
@@ -98,7 +82,7 @@ class DefaultDicts:
         while pending:
             kind, values = pending.pop()
             if isinstance(kind, Composite):
-                values = [value for value in values if type(value) in kind.classes]
+                values = [value for value in values if class_of(value) in kind.classes]
             if isinstance(kind, Named) and kind.is_recursive:
                 values = [value for value in values if (kind, id(value)) not in seen]
                 seen.update((kind, id(value)) for value in values)
@@ -109,20 +93,11 @@ class DefaultDicts:
                     pending.append((inner, list(_contents(kind, at, values))))
 
 
-def _begin_in_child() -> None:
-    for each in _locking:
-        each.lock = original("_thread", "RLock")()  # another thread may have held it at the fork
-
-
-_locking: WeakSet[DefaultDicts] = WeakSet()
-on_fork(_begin_in_child)
-
-
 def _contents(kind: Kind, at: int, values: list[Any]) -> Iterable[Any]:
     """Return the parts of the values that `kind.inner[at]` describes."""
     if isinstance(kind, Named):
         name = kind.fields[at].attribute
-        return [value.get(name) if type(value) is dict else getattr(value, name, None) for value in values]
+        return [value.get(name) if isinstance(value, dict) else getattr(value, name, None) for value in values]
     if isinstance(kind, Row):
         return [value[at] for value in values if type(value) is tuple and at < len(value)]
     if isinstance(kind, Composite):

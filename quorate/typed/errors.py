@@ -24,23 +24,32 @@ class WrongState(UsageError, TypeError):
     """
 
 
-class CommandFailed(TookEffect):
-    """The command raised an exception other than `Refused`. The members' logs have the traceback.
+class CommandFailed(NoEffect):
+    """The command has a bug, and was undone on every member.
 
-    Changes that the command made before the exception are not rolled back on any member, so check the state before you
-    call it again.
+    It raised an exception other than `Refused`, asked for the real clock or for randomness, or stored a value that its
+    annotation does not allow. The members' logs have the details.
     """
 
-    def __init__(self, command: str, reason: str = "") -> None:
-        unknown = " with an exception and may have had partial effect; the members' logs have the traceback"
-        super().__init__(f"{command} failed: {reason}" if reason else f"{command} failed{unknown}")
+    def __init__(self, command: str, reason: str) -> None:
+        super().__init__(f"{command} failed, and changed nothing: {reason}")
+
+
+class FailedHalfway(CommandFailed, TookEffect):
+    """The `CommandFailed` of a cluster below feature level 8, where the changes of a failed command stay."""
+
+    def __init__(self, command: str) -> None:
+        Exception.__init__(
+            self,
+            f"{command} failed with an exception and may have had partial effect; the members' logs have the traceback",
+        )
 
 
 class Refused(NoEffect):
     """The machine rejected a command or query; nothing was changed.
 
-    Raise it, or your own subclass, before the command changes anything. The caller receives the error with the same
-    class, message and attributes.
+    Raise it, or your own subclass, at any point of a command: what that has changed so far is undone. The caller
+    receives the error with the same class, message and attributes.
     """
 
 

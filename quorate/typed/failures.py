@@ -62,7 +62,7 @@ class Failures:
             return
         self._logged.add(cause)
         logger.error(
-            "the {} of {} failed and may have had partial effect: {}; this traceback is logged once",
+            "the {} of {} failed: {}; this traceback is logged once",
             call,
             machine,
             self.last,

@@ -31,6 +31,7 @@ from .safety.fingerprints import whole_code
 from .safety.in_force import SchemaInForce
 from .safety.replay_check import ReplayCheck
 from .safety.schema import COMMANDS
+from .transactions.classes import class_of
 
 if TYPE_CHECKING:
     from quorate.actors.machine_stack import GuardedMachine
@@ -90,7 +91,7 @@ class Hooks:
 
     def change_schema(self, payload: bytes) -> bool:
         """See `Replica.change_schema`."""
-        with holding(self._machine._typed.defaultdicts.lock), self._replica.replacing(self._machine):
+        with holding(self._replica.transactions.lock), self._replica.replacing(self._machine):
             return self._replica.change_schema(self._machine, payload)
 
     def change_quota(self, payload: bytes) -> None:
@@ -100,14 +101,14 @@ class Hooks:
     def estimate_size(self) -> size.Estimate:
         """See `size.estimate`."""
         own = self._machine._typed
-        with own.defaultdicts.lock:
+        with self._replica.transactions.lock:
             size_bytes, is_complete = size.estimate(map(vars(self._machine).get, own.attributes), own.records)
         return size.Estimate(size_bytes + size.ALARM_BYTES * len(self._replica.alarms), is_complete)
 
     def count_size(self) -> int:
         """See `size.count`."""
         own = self._machine._typed
-        with holding(own.defaultdicts.lock):
+        with holding(self._replica.transactions.lock):
             size_bytes = size.count(map(vars(self._machine).get, own.attributes), own.records)
         return size_bytes + size.ALARM_BYTES * len(self._replica.alarms)
 
@@ -118,7 +119,7 @@ class Hooks:
 
     def switch(self, offer: bytes) -> None:
         """Give the state the shape of an offer; raise `ValueError`, and change nothing, if that is malformed."""
-        with holding(self._machine._typed.defaultdicts.lock):
+        with holding(self._replica.transactions.lock):
             self._replica.switch(self._machine, offer)
 
     @property
@@ -132,7 +133,7 @@ class Hooks:
 
     def objection(self) -> str:
         """Return why this class must not take the state over, with the remedy, or "". The state must be certain."""
-        with holding(self._machine._typed.defaultdicts.lock):
+        with holding(self._replica.transactions.lock):
             return self._replica.objection(self._machine)
 
     def change_release(self, entry: tuple[bytes, int]) -> bool:
@@ -255,7 +256,7 @@ class Hooks:
 
         It always uses encoding 2, because seals hold its digest, which must not depend on the feature level.
         """
-        with holding(self._machine._typed.defaultdicts.lock):
+        with holding(self._replica.transactions.lock):
             chunks = self._replica.snapshot(self._machine, is_trial=True)
         yield from chunks
 
@@ -269,6 +270,8 @@ class Hooks:
         replica.level = level
         replica.guard.is_strict = level >= TRANSACTION_LEVEL
         replica.has_tables = level >= RELEASE_LEVEL
+        replica.transactions.turn(level >= TRANSACTION_LEVEL)
+        replica.prepare(self._machine)
         if level >= RELEASE_LEVEL:
             replica.schema.expects_switch = True
         return was_first and not replica.is_first and replica.wall.now_ms > 0
@@ -293,7 +296,7 @@ class Hooks:
         return crc32(" ".join(lacked).encode(), self.schema.stored.layout(self._replica.version))
 
     def _canonical(self) -> Iterator[bytes]:
-        with holding(self._machine._typed.defaultdicts.lock):
+        with holding(self._replica.transactions.lock):
             return self._replica.snapshot(self._machine, is_exact=False)
 
     def check(self, command: bytes) -> None:
@@ -355,7 +358,7 @@ def first_difference(original: Mapping[str, Any], restored: Mapping[str, Any]) -
         path, one, other = pending.popleft()
         if type(other) in (str, int, float, bytes) and type(other) in type(one).__mro__[1:] and one == other:
             continue  # as documented, an instance of a subclass comes back as the plain value
-        if type(one) is not type(other):
+        if class_of(one) is not class_of(other):
             return f"{path} is a {type(one).__name__}, and comes back as a {type(other).__name__}"
         if _is_mutable(one):
             if id(one) in copy_of or id(other) in original_of:
@@ -376,7 +379,7 @@ def _is_mutable(value: Any) -> bool:
         return not (parameters.frozen and parameters.eq)
     if hasattr(value, "model_fields_set"):
         return not value.model_config.get("frozen")
-    return type(value) in (list, set, deque, dict, defaultdict, Counter, OrderedDict)
+    return class_of(value) in (list, set, deque, dict, defaultdict, Counter, OrderedDict)
 
 
 def _contents(value: Any) -> Iterator[tuple[str, Any]]:

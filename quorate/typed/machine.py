@@ -25,6 +25,7 @@ from .packing import pack
 from .records import initial
 from .replica import HELPERS, Replica, name_in
 from .specification import Specification
+from .transactions.journal import current
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -281,6 +282,11 @@ class Machine:
                 raise AttributeError(
                     f"{type(self).__name__} has no field {name}: annotate it in the class, so that snapshots include it"
                 )
+            journal = current.get()
+            if journal is None:
+                self._inside.transactions.note_outside_change()
+            else:
+                journal.log((object.__setattr__, self, name, getattr(self, name, None)))
             super().__setattr__(name, value)
 
     # The state machine interface; see `raft.machines.protocols`
@@ -339,11 +345,13 @@ class Machine:
         if before is not None and before < version:
             with inside.guard:
                 self.migrate(before)
+            inside.transactions.note_outside_change()
+            inside.prepare(self)
 
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""
         self._inside.has_history = True
-        with holding(self._typed.defaultdicts.lock):
+        with holding(self._inside.transactions.lock):
             return self._inside.snapshot(self)
 
     def restore(self, chunks: Iterable[bytes]) -> None:

@@ -21,6 +21,8 @@ from .kinds import Composite, Kind, at_path, column_at, each
 from .packing import pack_state
 from .runs import Column
 from .tables import UNSET, Table, Written
+from .transactions.barriers import getter
+from .transactions.classes import class_of
 
 MAX_SEEN = 256  # cached combinations of valid field types
 
@@ -73,10 +75,7 @@ class _Layout:
     def __init__(self, fields: Sequence[Field]) -> None:
         self.fields = fields
         self.names = tuple(field.name for field in fields)
-        names = tuple(field.attribute for field in fields)
-        self.values: Callable[[Any], tuple[Any, ...]] = (
-            attrgetter(*names) if len(names) > 1 else lambda value: tuple([getattr(value, name) for name in names])
-        )
+        self.values = getter([field.attribute for field in fields])
         self.changing = [(at, field.kind) for at, field in enumerate(fields) if not field.kind.is_immutable]
         self.converted = [(field.name, field.kind) for field in fields if not field.kind.types]
         self.seen: set[tuple[type, ...]] = set()  # combinations of types already validated
@@ -505,11 +504,21 @@ class TypedDicts(Named):
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         kept = self._kept(value, encoding) if self.carried else None
-        if self.pending and type(value) is dict:
+        if self.pending and class_of(value) is dict:
             value = {name: item for name, item in value.items() if name not in self.pending}
-        if type(value) is dict and not value.keys() <= self._by_name.keys():
-            raise Unacceptable(f"has a key that {self.text} lacks")
+        if class_of(value) is dict:
+            self.check_keys(value)
         return self._converted(value, "take", encoding), kept
+
+    def check_keys(self, value: dict[str, Any]) -> None:
+        """Raise `Misfit` if a dict has an unknown key, or lacks a required one."""
+        if not value.keys() <= self._by_name.keys():
+            raise Unacceptable(f"has a key that {self.text} lacks")
+        self._check_required(value)
+
+    def _check_required(self, value: dict[str, Any]) -> None:
+        if not self._required <= value.keys():
+            raise Misfit(f"{self.text} with a value for {min(self._required - value.keys())}", value)
 
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         items, kept = taken
@@ -539,14 +548,13 @@ class TypedDicts(Named):
         return list(table)
 
     def _converted(self, value: Any, method: str, encoding: Encoding) -> dict[str, Any]:
-        if type(value) is not dict:
+        if class_of(value) is not dict:
             raise Misfit(self.text, value)
-        if not self._required <= value.keys():
-            raise Misfit(f"{self.text} with a value for {min(self._required - value.keys())}", value)
+        self._check_required(value)
         if self.is_recursive:
             encoding = self._inside(value, encoding)
         converted = {}
-        for name, item in value.items():
+        for name, item in list(value.items()):  # a `Long` inside it may pause
             try:
                 converted[name] = getattr(self._by_name[name].kind, method)(item, encoding)
             except Misfit as misfit:

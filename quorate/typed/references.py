@@ -25,12 +25,14 @@ from .encoding import Encoding, Misfit
 from .kinds import Composite
 from .packing import Link
 from .records import Named, Record
-from .runs import MAX_RUN_ITEMS, Long, keys_of, paced, values_of
+from .runs import MAX_RUN_ITEMS, Long, paced
+from .transactions.classes import class_of, with_variants
+from .transactions.journal import stable
 
 _RUN_ROWS = 32  # few, because each may have used a whole `Budget`
-_DICTS = frozenset((dict, defaultdict, Counter, OrderedDict))
-_MUTABLE = _DICTS | {list, set, deque}
-_CONTAINERS = _MUTABLE | {tuple, frozenset}
+_DICTS = with_variants(dict, defaultdict, Counter, OrderedDict)
+_MUTABLE = _DICTS | with_variants(list, set, deque)
+_CONTAINERS = _MUTABLE | with_variants(tuple, frozenset)
 
 
 def _max_references(values: list[Any]) -> int:
@@ -96,10 +98,12 @@ class Survey:
             record.check_attributes(values)
             contents = [map(attrgetter(each.attribute), values) for each in record.fields if not each.kind.is_immutable]
         elif cls in _DICTS:
-            sides = (keys_of, values_of) if self._walks_keys else (values_of,)
-            contents = [chain.from_iterable(map(side, values)) for side in sides]
-        else:
+            sides = (dict.keys, dict.values) if self._walks_keys else (dict.values,)
+            contents = [chain.from_iterable(map(stable, map(side, values))) for side in sides]
+        elif issubclass(cls, list | tuple):
             contents = [chain.from_iterable(values)]
+        else:
+            contents = [chain.from_iterable(map(stable, values))]
         return [(each, is_only_visit) for each in contents]
 
     def _may_visit(self, value: Any) -> bool:
@@ -145,7 +149,7 @@ class Rows:
 
     def link(self, value: Any, kind: Composite, encoding: Encoding) -> Link:
         """Return the link to the row of an object; add the row if there is none."""
-        if type(value) not in kind.classes:
+        if class_of(value) not in kind.classes:
             raise Misfit(kind.text, value)
         depth = 0 if kind.is_linked else encoding.depth
         first = self.shared.get(id(value))
@@ -222,7 +226,7 @@ class Objects:
             else:
                 value = kind.read_inline(plain, encoding)
             self._objects[row[0]] = value
-        if type(value) not in kind.classes:
+        if class_of(value) not in kind.classes:
             raise Misfit(kind.text, value)
         return value
 

@@ -21,12 +21,22 @@ from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 
 from . import answers, snapshots
-from .alarms import TYPED, Alarm, Alarms, call_of, check_meaning, encode_again, encode_call, method_of, signatures
+from .alarms import (
+    TYPED,
+    Alarm,
+    Alarms,
+    call_of,
+    check_calls,
+    encode_again,
+    encode_call,
+    restored_alarm,
+    signatures,
+)
 from .capture import Capture
 from .carried import Carried
 from .containers import PLAIN, OneOf
 from .determinism import Guard, Nondeterministic
-from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit, RemovedFields
+from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .packing import Refusal, pack, pack_refusal, unpack, unpacker
@@ -40,6 +50,7 @@ from .safety.in_force import SchemaInForce
 from .safety.schema import FIELDS, Key, Schema, label
 from .safety.state_shape import StateFit, StateShape, state_difference
 from .specification import Specification
+from .transactions.manager import Containers, Transactions, Unsavable
 from .wall_time import WallTime
 
 HELPERS = ("now", "uuid", "random")
@@ -104,6 +115,7 @@ class Replica:
         self.alarms = Alarms([])
         self.failures = Failures()
         self.guard = Guard(specification.machine, self.failures)
+        self.transactions = Transactions(specification)
         self._carried = Carried()
         self._shares_capture = False  # see `one_capture`
         self._capture: Capture | None = None
@@ -205,32 +217,54 @@ class Replica:
             return rejected.answer
         declared = shape.declared
         try:
+            if known.are_commands:
+                return self._run_command(machine, shape, arguments)
             try:
-                if known.are_commands:
-                    self.checksums.command = declared.stored_name
-                    if self.quota.full_bytes and self.level >= RELEASE_LEVEL:
-                        self.quota.admit(machine.name, declared.mark.frees)
-                    with self.guard:
-                        result = declared.call(machine, *arguments)
-                else:
-                    result = declared.call(machine, *arguments)
+                result = declared.call(machine, *arguments)
             except Refused as refusal:
                 return answers.refused(refusal, self._encoding(shape), self.level)
-            kind = declared.result
-            try:
-                if type(result) in kind.types:
-                    return pack(result)
-                if known.are_commands:
-                    kind = self.schema.results.get(kind, kind)
-                return pack(kind.encode(result, self._encoding(shape)))
-            except (Misfit, UnicodeEncodeError) as problem:
-                encoding = self._encoding(shape)
-                return answers.unfit(declared.place if encoding.is_first else declared.stable_place, problem, encoding)
+            return self._result(shape, result)
         except Exception as error:
             if not (known.are_commands and self._contains(machine, error)):
                 raise
             self.failures.add(machine.name, f"command {declared.name}", error)
-            return answers.located(str(error)) if isinstance(error, Nondeterministic) else answers.FAILED
+            if isinstance(error, Nondeterministic | Unsavable):
+                return answers.located(str(error))
+            return answers.FAILED_WITHOUT_EFFECT if self.transactions.are_on else answers.FAILED
+
+    def _run_command(self, machine: Replicated, shape: Shape, arguments: list[Any]) -> bytes:
+        declared = shape.declared
+        self.checksums.command = declared.stored_name
+        self.prepare(machine)
+        with self.transactions.begin(vars(machine), arguments) as transaction:
+            try:
+                if self.quota.full_bytes and self.level >= RELEASE_LEVEL:
+                    self.quota.admit(machine.name, declared.mark.frees)
+                with self.guard:
+                    result = declared.call(machine, *arguments)
+            except Refused as refusal:
+                return answers.refused(refusal, self._encoding(shape), self.level)
+            answer = self._result(shape, result)
+            transaction.commit()
+            return answer
+
+    def _result(self, shape: Shape, result: Any) -> bytes:
+        declared = shape.declared
+        kind = declared.result
+        try:
+            if type(result) in kind.types:
+                return pack(result)
+            if declared.mark.is_command:
+                kind = self.schema.results.get(kind, kind)
+            return pack(kind.encode(result, self._encoding(shape)))
+        except (Misfit, UnicodeEncodeError) as problem:
+            encoding = self._encoding(shape)
+            return answers.unfit(declared.place if encoding.is_first else declared.stable_place, problem, encoding)
+
+    def prepare(self, machine: Replicated) -> None:
+        """Make the state fit for transactions, if that is due. This may pause."""
+        if self.transactions.containers is Containers.MIXED:
+            self.transactions.prepare(vars(machine), self._carried)
 
     def _encoding(self, shape: Shape) -> Encoding:
         """Return the encoding of an answer. Below `SCHEMA_LEVEL`, commands answer as earlier releases did."""
@@ -239,13 +273,14 @@ class Replica:
         return encoding.strict if is_command and self.level < SCHEMA_LEVEL else encoding
 
     def read(self, machine: Replicated, query: bytes) -> bytes:
-        """Answer a query, and undo its side effects: new keys in defaultdicts, and the seed that a first draw sets."""
-        own, seed = machine._typed, self.wall.seed
-        try:
-            return own.defaultdicts.answer(machine, partial(self.answer, known=own.queries, request=query))
-        finally:
-            if self.wall.seed is not seed:
-                self.wall.restore(None)
+        """Answer a query, and undo its side effects."""
+        own = machine._typed
+        self.prepare(machine)
+        if self.transactions.containers is Containers.JOURNALED:
+            run = partial(self.answer, machine, own.queries, query)
+        else:
+            run = partial(own.defaultdicts.answer, machine, partial(self.answer, known=own.queries, request=query))
+        return self.transactions.query(vars(machine), run)
 
     def alarm_of(self, machine: Replicated, method: Any, args: tuple[Any, ...]) -> Alarm:
         """Return the identity of a call; raise `TypeError` if other members could not make it."""
@@ -272,9 +307,12 @@ class Replica:
             self.schema.use(stored)
         method = getattr(machine, name)
         self.checksums.has_run = True
+        self.prepare(machine)
         try:
-            with self.guard:
-                method(*args)
+            with self.transactions.begin(vars(machine), args) as transaction:
+                with self.guard:
+                    method(*args)
+                transaction.commit()
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return
@@ -283,7 +321,7 @@ class Replica:
             self.failures.add(machine.name, f"alarm {name}", error)
 
     def _contains(self, machine: Replicated, error: Exception) -> bool:
-        if isinstance(error, Nondeterministic):
+        if isinstance(error, Nondeterministic | Unsavable):
             return True  # even with `stop_on_error`, or an upgrade to this level could stop a cluster that worked
         return not (self.is_first or machine._stops_on_error or stops_member(error, self.level))
 
@@ -332,7 +370,7 @@ class Replica:
         if self._unforeseen is not None:
             self.schema.view, own_defaults = self._unforeseen
             if not self.has_history:
-                fields.update(own_defaults)
+                self.assign(machine, own_defaults)
         view = self.schema.view
         before = dict(fields)
         if first := self.schema.foresee(payloads):
@@ -350,15 +388,16 @@ class Replica:
         kinds = machine._typed.extraction.kinds
         if any(isinstance(kinds.get(owner, [None])[0], Named | OneOf) for owner, _ in activated):
             try:  # a restore resets the new fields of records, and gives values the types of the old alternatives
-                _set_fields(machine, self._read(machine, self.snapshot(machine, is_local=True), after)[0].values)
+                contents, _, _ = self._read(machine, self.snapshot(machine, is_local=True), after)
+                self._set_fields(machine, self._carried, contents.values)
             except WrongState as error:
                 logger.error(
                     "could not reset the new fields that this member has written before they came into force, so "
                     "replicas may diverge: {}",
                     error,
                 )
-        for field in [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]:
-            vars(machine)[field.attribute] = initial(field)
+        fields = [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]
+        self.assign(machine, {field.attribute: initial(field) for field in fields})
 
     # Switching code
 
@@ -497,7 +536,7 @@ class Replica:
         if self._shares_capture:
             self._capture = capture
         if is_trial and self.schema.schema is None:
-            _check_calls(self.schema, capture.alarms)
+            check_calls(self.schema, capture.alarms)
         heading = self._heading(capture, is_exact)
         encoding = replace(VALUE_2, has_zones=is_exact, is_exact=is_exact, version=self.version, is_local=is_local)
         if self.is_first and not is_trial:
@@ -505,6 +544,8 @@ class Replica:
         elif is_exact:
             encoding = replace(encoding, has_tables=self.has_tables and not is_trial)
             heading |= {"encoding": 3 if encoding.has_tables else 2, "since": self.schema.stored.since(self.version)}
+            if self.transactions.are_on and not is_trial:
+                heading["transactions"] = True
             _check_attributes(machine)
         chunks = capture.chunks(heading, encoding)
         garbage = [capture]
@@ -544,7 +585,7 @@ class Replica:
         if can_pause() and self.has_history:
             with self.replacing(machine):
                 self._carried = Carried()
-                _set_fields(machine, {})
+                self._set_fields(machine, self._carried, {})
 
     def _restore(self, machine: Replicated, state: _State, unreadable: list[str]) -> None:
         found = state.contents
@@ -553,6 +594,7 @@ class Replica:
         is_starting = not (self.schema.generation or self.release.was_ready)
         if (is_starting or state.schema.shape is None) and (problems := _losses(state.schema, state.unfit_alarms)):
             raise _SnapshotDiffers(machine.name, problems)
+        self.transactions.turn("transactions" in heading)
         self._install(machine, state)
         self.version = self.made_by = found.version
         self.is_first = found.is_first
@@ -612,11 +654,21 @@ class Replica:
                 vars(machine).pop(name, None)
 
     def _install(self, machine: Replicated, state: _State) -> None:
+        self._set_fields(machine, state.contents.carried, state.contents.values)  # first, since it may pause
         self.schema = state.schema
         self.alarms = state.alarms
         self._unfit_alarms = state.unfit_alarms
         self._carried = state.contents.carried
-        _set_fields(machine, state.contents.values)
+
+    def _set_fields(self, machine: Replicated, carried: Carried, values: dict[str, Any]) -> None:
+        """Set all fields. This empties `values`, so that what gets replaced is freed in slices."""
+        fields = machine._typed.fields.items()
+        whole = {field.attribute: values.pop(name) if name in values else initial(field) for name, field in fields}
+        self.transactions.assign(vars(machine), whole, carried)
+
+    def assign(self, machine: Replicated, values: dict[str, Any]) -> None:
+        """Set some attributes of the machine, outside a command."""
+        self.transactions.assign(vars(machine), values, self._carried)
 
     def _load(
         self,
@@ -633,7 +685,7 @@ class Replica:
         for due_ms, *call in paced(drained(found.values.pop(snapshots.ALARMS, []))):
             alarm = Alarm(*call)
             signature = heading.get("signatures", {}).get(alarm.method)
-            restored = _restored(schema, view, alarm, signature, found.carried)
+            restored = restored_alarm(schema, view, alarm, signature, found.carried)
             if isinstance(restored, Alarm):
                 pending.append((due_ms, restored))
             elif not schema.accepts_any:
@@ -702,57 +754,22 @@ def _check_attributes(machine: Replicated) -> None:
         )
 
 
-def _set_fields(machine: Replicated, values: dict[str, Any]) -> None:
-    for name, field in machine._typed.fields.items():
-        vars(machine)[field.attribute] = values[name] if name in values else initial(field)
-
-
 def _reset(machine: Replicated, fit: StateFit, names: Iterable[str]) -> None:
     """Give fields the values with which the code in force starts them."""
     stored = machine._typed.restricted(fit.restriction)
     initials = fit.other_initials()
+    values = {}
     for name in stored.fields.keys() & names:
         field = machine._typed.fields[name]
-        vars(machine)[field.attribute] = initial(field)
+        values[field.attribute] = initial(field)
         if name in initials:
             with suppress(Misfit):  # the class lacks that value, so it cannot hold this state anyway
-                vars(machine)[field.attribute] = stored.fields[name].kind.read(initials[name], VALUE_2)
+                values[field.attribute] = stored.fields[name].kind.read(initials[name], VALUE_2)
+    machine._inside.assign(machine, values)
 
 
 def _losses(schema: SchemaInForce, unfit_alarms: dict[Alarm, _UnfitAlarm]) -> list[str]:
     return schema.losses() + sorted({each.problem for each in unfit_alarms.values()})
-
-
-def _check_calls(schema: SchemaInForce, saved: list[tuple[int, str, tuple[Any, ...]]]) -> None:
-    """Raise `WrongState` if an alarm from below feature level 6 could not be restored at that level."""
-    try:
-        for method, count in {(method, len(args)) for _, method, args in paced(saved) if not method.endswith(TYPED)}:
-            schema.own.check_call(method_of(schema, Alarm(method, ())), count)
-    except TypeError as error:
-        raise WrongState(
-            f"{schema.own.machine.name}: {error}; correct the class, or wait until the alarm is due"
-        ) from None
-
-
-def _restored(
-    schema: SchemaInForce, view: Specification | None, alarm: Alarm, signature: Any, carried: Carried
-) -> Alarm | str:
-    """Return a saved alarm as this class would set it, or else why it cannot."""
-    name, cls = method_of(schema, alarm), schema.own.machine
-    problem = f"which {cls.__name__} does not define; keep the method until the alarm has fired"
-    try:
-        if hasattr(cls, name):
-            problem = "whose arguments have changed; keep them until the alarm has fired, and add a new method"
-            if signature:
-                check_meaning(schema, alarm, signature)
-            removed = RemovedFields(cls.oldest, 1, {}, has_schema=schema.shape is not None)
-            _, args = call_of(schema, alarm, replace(VALUE_2, removed=removed, carried=carried), view)
-            if schema.schema is not None:  # earlier releases set alarms without this check
-                schema.own.check_call(name, len(args))
-            return encode_again(schema, alarm, name, args, carried)
-    except (Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
-        pass
-    return f"an alarm in the snapshot calls {name}, {problem}"
 
 
 class _SnapshotDiffers(SchemaDiffers, ValueError):

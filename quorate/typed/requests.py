@@ -26,7 +26,7 @@ from .answers import RAISED, REFUSED, TOO_EARLY, UNDONE, UNFIT, UNKNOWN, WRONG_A
 from .checks.arguments import ArgumentChecks, checks_of
 from .declarations import Mark
 from .encoding import REQUEST_2, VALUE_2, Encoding, Misfit, Unacceptable, UnknownValue
-from .errors import CommandFailed, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument
+from .errors import CommandFailed, FailedHalfway, InvalidMachine, NeedsVersion, Refused, UnknownCommand, WrongArgument
 from .failures import is_environmental
 from .kinds import Kind
 from .packing import SMALL_BYTES, Refusal, pack, pack_refusal, unpack, unpack_request, unpack_small
@@ -270,7 +270,7 @@ def error_of(refusal: Refusal, place: str, is_command: bool) -> Exception:
     if refusal.code == UNFIT and UNDONE in details[1:]:
         return CommandFailed(place, details[0].rstrip())
     if refusal.code == UNFIT and RAISED in details[1:]:
-        return CommandFailed(place)
+        return FailedHalfway(place)
     if refusal.code == UNFIT:
         return without_result(is_command, details[0], "correct the annotation of the result, or the method")
     return UnknownCommand(place, *details)

@@ -9,7 +9,6 @@ own. The snapshot has the same bytes either way.
 from __future__ import annotations
 
 import heapq
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import chain, repeat, starmap
@@ -19,6 +18,7 @@ from quorate.actors.runtime.slices import in_runs, pause, run_length
 
 from .encoding import VALUE_2, Encoding
 from .tables import Written
+from .transactions.journal import stable
 
 T = TypeVar("T")
 
@@ -116,7 +116,7 @@ def sorted_run(items: Iterable[Any]) -> list[tuple[Any, ...]]:
 def take_plain(value: list[Any] | dict[Any, Any], take: Callable[[Any, Encoding], Any], encoding: Encoding) -> Long:
     """Capture a long list or dict, given a function that captures its contents as msgpack types."""
     assert encoding.budget is not None
-    items = chain.from_iterable(value.items()) if isinstance(value, dict) else value
+    items = chain.from_iterable(stable(value.items())) if isinstance(value, dict) else value
     runs = [tuple(map(take, run, repeat(encoding))) for run in encoding.budget.runs(items)]
     return Long(sum(map(len, runs)), list(map(_as_written, runs)), is_map=isinstance(value, dict))
 
@@ -134,16 +134,3 @@ def drained(items: list[T]) -> Iterator[T]:
 def paced(items: Iterable[T]) -> Iterator[T]:
     """Yield the items, with a pause after each run."""
     return chain.from_iterable(in_runs(items, MAX_RUN_ITEMS))
-
-
-def keys_of(mapping: dict[Any, Any]) -> Iterable[Any]:
-    """Return a dict's keys, for use across pauses.
-
-    A query may add a key to a defaultdict and remove it again. That can compact the dict, so an iterator skips items.
-    """
-    return drained(list(mapping)) if type(mapping) is defaultdict else mapping
-
-
-def values_of(mapping: dict[Any, Any]) -> Iterable[Any]:
-    """Return a dict's values; see `keys_of`."""
-    return drained(list(mapping.values())) if type(mapping) is defaultdict else mapping.values()

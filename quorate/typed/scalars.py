@@ -418,11 +418,6 @@ class Urls(Address):
         return isinstance(value, self._classes)
 
 
-def is_url(cls: Any) -> bool:
-    """Whether a class is one of pydantic's URL or DSN classes, in any version of pydantic."""
-    return any(base.__module__.startswith("pydantic") and base.__name__.endswith("Url") for base in cls.__mro__)
-
-
 ADDRESSES: dict[str, Address] = {
     kind.text: kind
     for kind in (

@@ -8,6 +8,8 @@ from itertools import chain, repeat
 from operator import countOf, itemgetter
 from typing import Any
 
+from .transactions.classes import STANDARD
+
 UNSET = ""  # the key under which a model lists its unset fields
 
 
@@ -109,5 +111,8 @@ def joined(runs: list[Written]) -> Written:
 
 
 def are_all(cls: type, values: Sequence[Any]) -> bool:
-    """Whether there are values, and all have exactly this class."""
-    return 0 < len(values) == countOf(map(type, values), cls)
+    """Whether there are values, and all have exactly this class, or all have its counterpart in the state."""
+    if not values:
+        return False
+    first = type(values[0])
+    return STANDARD.get(first, first) is cls and len(values) == countOf(map(type, values), first)

@@ -60,3 +60,8 @@ def split(text: str, separator: str) -> list[str]:
             parts.append(text[start : token.start()].strip())
             start = token.end()
     return [*parts, text[start:].strip()]
+
+
+def is_url(cls: Any) -> bool:
+    """Whether a class is one of pydantic's URL or DSN classes, in any version of pydantic."""
+    return any(base.__module__.startswith("pydantic") and base.__name__.endswith("Url") for base in cls.__mro__)

@@ -11,6 +11,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
+from .transactions.journal import current
+
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -53,6 +55,8 @@ class WallTime:
 
     def _draw(self) -> bytes:
         if not self.seed:  # without a seed, snapshots omit `entries`, so members may differ in it and must reset it
+            if (journal := current.get()) is not None:
+                journal.log((self.restore, None))
             self.seed, self.entries = b"unseeded", 0
         # Count the draws per entry, so that a release that draws more values does not shift those of later entries.
         entry = self.entries

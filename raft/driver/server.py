@@ -292,7 +292,7 @@ class TypedActor(SharingActor):
             count += 1
         if self.work.is_busy:  # a backup has begun since the entries were taken
             self.node.log.put_back()
-        elif not count or self._machine.is_replaying:
+        elif not count or self._machine.is_replaying or self._machine.sessions.begins_transactions(entries[-1].index):
             self.work.begin(lambda: self._apply_in_slices(entries[: count or 1]), self._lock)
         else:
             super()._apply(entries[:count])

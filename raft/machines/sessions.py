@@ -7,7 +7,7 @@ before, under any leader, the wrapper returns the original reply, and the state 
 
 from ..entries import COMMAND
 from ..errors import ReadFailed
-from ..features import BASE_LEVEL, FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL
+from ..features import BASE_LEVEL, FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL, TRANSACTION_LEVEL
 from ..members.state_comparison import PROMPT_LEVEL
 from . import result_codec, revocations, sections
 from .capabilities import Capabilities
@@ -263,6 +263,10 @@ class SessionMachine:
     def failures(self) -> int:
         """The number of exceptions from commands and alarms that the machine has caught."""
         return 0 if self.typed is None else self.typed.failures
+
+    def begins_transactions(self, index: int) -> bool:
+        """Whether the entries up to an index may make a typed machine convert its whole state."""
+        return self._level < TRANSACTION_LEVEL <= self._level_at(index)
 
     def _follow_level(self, index: int) -> None:
         level = self._level_at(index)

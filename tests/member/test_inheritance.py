@@ -162,7 +162,7 @@ def child():
 
 with Member(Pages, **SETTINGS):
     pass
-with ActorRegistry._actor_refs_lock, Pages._typed.defaultdicts.lock:
+with ActorRegistry._actor_refs_lock:
     in_child(child)
 """
     assert run(tmp_path, program) == "0\n"

@@ -41,8 +41,8 @@ def moment(dice, _):
 INT = Type(int, lambda dice, _: dice.pick((0, True, -5, 1 << 70)))
 TEXT = Type(str, lambda dice, _: dice.pick(("", "a", "\ud800")))
 JSON = Type(Any, lambda dice, new: [new(JSON)] if dice.below(2) else {"key": 1.0})
-JSON.inside = lambda value: [(JSON, item) for item in value] if type(value) is list else ()
-JSON.change = lambda value, dice, new: value.append({}) if type(value) is list else value.update(key=dice.below(9))
+JSON.inside = lambda value: [(JSON, item) for item in value] if isinstance(value, list) else ()
+JSON.change = lambda value, dice, new: value.append({}) if isinstance(value, list) else value.update(key=dice.below(9))
 SCALARS = (
     INT,
     TEXT,

@@ -167,7 +167,7 @@ def test_alarm_cannot_hold_a_class_that_the_schema_lacks():
 
 
 def test_model_keeps_the_fields_that_were_set():
-    source = SOURCE.replace("debt.cents", "debt.model_dump(exclude_unset=True)")
+    source = SOURCE.replace("debt.cents", "debt.model_dump(exclude_unset=True)").replace("[int]", "[dict[str, int]]")
     machine = release("model", {"debt": "Debt(tag=0)"}, source=source)
     call(machine, "owe")
 

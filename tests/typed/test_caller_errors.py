@@ -45,6 +45,10 @@ class Faulty(Machine):
         self.alarm(10, self.fail, how)
         (OF_LOGIC | OF_ENVIRONMENT)[how]()
 
+    @command
+    def fail_later(self, how: str) -> None:
+        self.alarm(10, self.fail, how)
+
 
 @pytest.mark.parametrize("how", OF_LOGIC)
 def test_error_of_logic_fails_only_the_command_or_timer(how):
@@ -52,6 +56,7 @@ def test_error_of_logic_fails_only_the_command_or_timer(how):
 
     with pytest.raises(CommandFailed):
         do(machine, "fail", how)
+    do(machine, "fail_later", how)
     machine.pass_time(10)
 
     assert machine.__quorate__.failures == 2

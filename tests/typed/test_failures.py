@@ -29,13 +29,13 @@ def at_level_5():
 
 
 @pytest.mark.contract("T2")
-def test_exception_fails_the_call_and_keeps_its_partial_effect():
+def test_exception_fails_the_call_without_effect():
     machine = Faulty()
 
-    with pytest.raises(CommandFailed, match="Faulty.fail failed .* may have had partial effect"):
+    with pytest.raises(CommandFailed, match="Faulty.fail failed, and changed nothing: it raised an exception"):
         do(machine, "fail", "KeyError")
 
-    assert (machine.steps, machine.__quorate__.failures) == (1, 1)
+    assert (machine.steps, machine.__quorate__.failures) == (0, 1)
     stored = machine.apply(request(machine, "fail", "KeyError"))
     assert b"private" not in stored
     assert b"KeyError" not in stored
@@ -70,7 +70,7 @@ def test_failed_timer_does_not_block_the_next_timer():
 
     machine.pass_time(10)
 
-    assert (machine.steps, machine.__quorate__.failures, machine.due_ms()) == (2, 1, None)
+    assert (machine.steps, machine.__quorate__.failures, machine.due_ms()) == (0, 1, None)
 
 
 def test_refusal_attributes_are_omitted_for_older_clients():

@@ -5,6 +5,7 @@ import json
 import sys
 import weakref
 from binascii import crc32
+from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, make_dataclass
 from functools import partial
@@ -15,13 +16,14 @@ from unittest.mock import Mock
 import pytest
 from msgpack import fallback
 
-from quorate import Machine, WrongState
+from quorate import Machine, WrongState, query
 from quorate.actors.runtime import disposal, slices
 from quorate.typed import snapshots, streams
 from quorate.typed.hooks import first_difference
 from quorate.typed.packing import pack
+from quorate.typed.transactions import journal
 from tests.typed import generated
-from tests.typed.calls import copy, saved
+from tests.typed.calls import copy, do, saved
 from tests.typed.shapes import SHAPES, Order, checksums, filled
 
 pytestmark = pytest.mark.contract("T1", "N11")
@@ -59,6 +61,7 @@ def test_bytes_are_those_of_earlier_releases(shape, monkeypatch):
 @pytest.mark.parametrize("shape", ["dict", "models", "tuples", "typed dicts"])
 def test_records_are_tables_only_from_level_7(shape):
     machine = filled(shape, FEW)
+    machine.__quorate__.use_level(7)
     with_tables = saved(machine)
     machine.__quorate__.use_level(6)
     restored = copy(machine)
@@ -140,20 +143,28 @@ def test_changes_after_the_capture_do_not_reach_the_snapshot():
     assert b"".join(chunks) == expected
 
 
-def test_query_in_another_thread_may_compact_a_defaultdict_during_a_pause():
-    def look_up_missing_keys(machine):
-        return bytes(len(machine.value[-at]) for at in range(1, 100))
+@pytest.mark.parametrize("level", [7, 8])
+def test_query_in_another_thread_may_compact_a_defaultdict_during_a_pause(level, monkeypatch):
+    class Sparse(Machine):
+        value: defaultdict[int, list[int]]
+
+        @query
+        def look_up_missing_keys(self) -> int:
+            return sum(len(self.value[-at]) for at in range(1, 100))
 
     def interrupted_at(pause):
-        machine = filled("defaultdict", 12)
+        machine = Sparse()
+        machine.__quorate__.use_level(level)
+        machine.value.update({key: [key] for key in range(12)})
         for key in range(6):
             del machine.value[key]
         chunks = []
         for at, _ in enumerate(steps(lambda: chunks.extend(machine.snapshot()), 2)):
             if at == pause:
-                pool.submit(machine._typed.defaultdicts.answer, machine, look_up_missing_keys).result(timeout=60)
+                pool.submit(do, machine, "look_up_missing_keys").result(timeout=60)
         return b"".join(chunks)
 
+    monkeypatch.setattr(journal, "_FEW_ITEMS", 2)
     with ThreadPoolExecutor(1) as pool:
         assert set(map(interrupted_at, range(30))) == {interrupted_at(None)}
 

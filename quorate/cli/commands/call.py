@@ -15,7 +15,7 @@ from quorate.actors.text import one_line
 from quorate.client.connections.remote import AnyMachine
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.typed.encoding import Misfit
-from quorate.typed.errors import Refused, UnknownCommand, WrongArgument
+from quorate.typed.errors import CommandFailed, Refused, UnknownCommand, WrongArgument
 from quorate.typed.json_calls import DescribedMachine, describe, error_name
 from quorate.typed.json_values import JsonTypes, shapes
 
@@ -82,6 +82,8 @@ def command(
             fail(error, as_json, REFUSED, error=error_name(error))
         except TookEffect as error:
             fail(error, as_json, UNKNOWN)
+        except CommandFailed as error:
+            fail(error, as_json, REFUSED)
         else:
             click.echo(json.dumps({"ok": True, "result": result} if as_json else result))
 

@@ -7,7 +7,7 @@ to capture, restore and collect. The figures below are close to CPython's, and t
 from __future__ import annotations
 
 import sys
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Reversible
 from contextlib import suppress
 from enum import Enum
@@ -20,6 +20,7 @@ from quorate.actors.runtime.slices import in_runs
 from ..containers import PLAIN
 from ..records import Field, Models, Record
 from ..scalars import Plain
+from ..transactions.journal import stable
 
 ALARM_BYTES = 400
 SAMPLE_ITEMS = 64  # of each field, at each depth
@@ -68,8 +69,7 @@ def count(fields: Iterable[Any], records: Mapping[type, Record]) -> int:
             counts_once = _counts_once(cls, records)
             group = _unseen(alike, seen) if counts_once and not is_only_visit else alike
             size_bytes += _own_bytes(cls, group, records)
-            pick = _copies if cls is defaultdict else chain.from_iterable
-            for items, _ in _contents(cls, group, records, pick):
+            for items, _ in _contents(cls, group, records, _all):
                 pending.append((in_runs(items), is_only_visit or counts_once))
     return size_bytes
 
@@ -162,9 +162,8 @@ def _contents(
             yield pick(list(map(dict.values, group))), total
 
 
-def _copies(collections: list[Collection[Any]]) -> Iterator[Any]:
-    """Yield all items from copies, because a query may rearrange a defaultdict during a pause."""
-    return chain.from_iterable(map(list, collections))
+def _all(collections: list[Collection[Any]]) -> Iterator[Any]:
+    return chain.from_iterable(each if isinstance(each, list | tuple) else stable(each) for each in collections)
 
 
 def _ends(collections: list[Collection[Any]]) -> list[Any]:

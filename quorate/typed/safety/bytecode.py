@@ -18,6 +18,8 @@ from itertools import islice, pairwise
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
+from ..transactions.barriers import own_attributes
+
 ANYTHING = "__dict__"
 """Among a method's names, this means that the method may use any attribute."""
 
@@ -127,7 +129,7 @@ def _referents(value: Any) -> Iterator[Any]:
             yield from map(vars(found).get, names) if is_module else (found,)
     elif isinstance(value, type):
         for base in filter(_is_users, value.__mro__):
-            for name, item in vars(base).items():
+            for name, item in own_attributes(base).items():
                 if (functions := _functions(item)) or not name.startswith("__"):
                     yield from (name, *(functions or [item]))
     elif isinstance(value, set | frozenset):

@@ -36,6 +36,7 @@ from types import (
 )
 from typing import Any, NamedTuple
 
+from ..transactions.barriers import own_attributes
 from .bytecode import is_users_module, nested
 
 _DAY_S = 86_400
@@ -114,7 +115,7 @@ def attributes_of(cls: type) -> list[tuple[str, Any]]:
         return []
     return [
         (name, item)
-        for name, item in sorted(vars(cls).items())
+        for name, item in sorted(own_attributes(cls).items())
         if name not in _BOOKKEEPING and (not name.startswith("__") or name in _DECLARATIONS or _is_method(name, item))
     ]
 

@@ -18,7 +18,7 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-from ..scalars import is_url
+from ..type_names import is_url
 
 Key = tuple[Any, ...]
 

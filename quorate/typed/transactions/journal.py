@@ -1,0 +1,78 @@
+"""The undo log of the call that is running."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import ContextVar
+from itertools import chain, islice
+from typing import Any, ClassVar, TypeVar
+
+T = TypeVar("T")
+
+Step = tuple[Any, ...]
+"""A function and its arguments, which undo one change. The first argument is the changed object.
+
+A step is logged before its change, and does nothing if that is absent. So a change may fail, and a rollback may be
+interrupted and begin again.
+"""
+
+ABSENT: Any = object()
+
+_FEW_ITEMS = 256
+
+
+class Journal:
+    """What a call has changed.
+
+    Attributes:
+        log: adds a step.
+        saved: the ids of the containers whose order has been saved, so that removals need no steps of their own.
+        records: each record that the call has touched, by id, with its earlier values; None for these if it is new.
+        unchecked: each container that may have gained a wrong or a plain value, by id, with the keys or positions.
+        deferring: the dicts that hold back their deletions.
+    """
+
+    __slots__ = ("deferring", "log", "records", "saved", "steps", "unchecked")
+
+    rollbacks: ClassVar[int] = 0  # in this process; see `stable`
+
+    def __init__(self) -> None:
+        self.steps: list[Step] = []
+        self.log: Callable[[Step], None] = self.steps.append
+        self.saved: set[int] = set()
+        self.records: dict[int, tuple[Any, tuple[Any, ...] | None]] = {}
+        self.unchecked: dict[int, tuple[Any, Any]] = {}
+        self.deferring: list[Any] = []
+
+    def roll_back(self) -> None:
+        """Undo the changes, latest first. This journal must not be `current`."""
+        steps = self.steps
+        if steps:
+            Journal.rollbacks += 1
+        while steps:
+            undo, *arguments = steps[-1]
+            undo(*arguments)
+            steps.pop()
+
+
+current: ContextVar[Journal | None] = ContextVar("quorate_journal", default=None)
+
+
+def stable(items: Any) -> Iterable[Any]:
+    """Return the items of a collection or a dict's view, for work that pauses.
+
+    A query may change the collection during a pause. Its rollback restores the order, but breaks iterators.
+    """
+    return list(items) if len(items) <= _FEW_ITEMS else chain.from_iterable(_stable_runs(items))
+
+
+def _stable_runs(items: Iterable[T]) -> Iterator[Iterable[T]]:
+    rollbacks = Journal.rollbacks
+    remaining = iter(items)
+    count = 0
+    while run := list(islice(remaining, _FEW_ITEMS)):
+        yield run
+        count += len(run)
+        if Journal.rollbacks != rollbacks:
+            yield list(islice(items, count, None))
+            return

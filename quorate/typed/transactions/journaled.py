@@ -1,0 +1,90 @@
+"""What the containers in a machine's state have in common."""
+
+from __future__ import annotations
+
+from operator import is_
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from .journal import Journal, current
+from .sets import SortedFrozenSet, SortedSet
+
+if TYPE_CHECKING:
+    from .rules import ContainerRule
+
+
+class Journaled:
+    """A subclass of a standard container whose changes are logged. It holds its items as usual, so reads run in C.
+
+    Only the state has instances. Copies, pickles and `type(x)(...)` give the standard class.
+
+    Attributes:
+        _base: the standard class, whose name this one takes, for `repr` and error messages.
+        _rule: what the annotations allow in this container.
+    """
+
+    __slots__ = ()
+
+    _base: ClassVar[Any]
+    _rule: ContainerRule
+
+    def __init_subclass__(cls) -> None:
+        if hasattr(cls, "_base"):
+            cls.__name__ = cls._base.__name__
+
+    def __new__(cls, /, *args: Any, **kwargs: Any) -> Any:
+        return cls._base(*args, **kwargs)
+
+
+def as_key(value: Any) -> Any:
+    """Return a dict key or a set item with its frozensets sorted. Unlike a value, it cannot be replaced later."""
+    cls = type(value)
+    is_frozenset = cls is frozenset or cls is SortedFrozenSet
+    if not (is_frozenset or cls is tuple or (issubclass(cls, tuple) and hasattr(cls, "_fields"))):
+        return value
+    before = list(value)
+    items = [as_key(item) if isinstance(item, tuple | frozenset) else item for item in before]
+    if cls is not frozenset and all(map(is_, items, before)):
+        return value
+    return SortedFrozenSet(items) if is_frozenset else tuple.__new__(cls, items)
+
+
+class JournaledSet(Journaled, SortedSet):
+    """A set in the state."""
+
+    __slots__ = ("_rule",)
+
+    _base = SortedSet
+
+    @classmethod
+    def of(cls, items: Any) -> JournaledSet:
+        """Return an instance with the same items."""
+        new = set.__new__(cls)
+        SortedSet.__init__(new, items)
+        return new
+
+    def _insert(self, item: Any) -> None:
+        journal = current.get()
+        if journal is not None:
+            if type(item) not in self._rule.key_types:
+                item = as_key(item)
+                unchecked_keys(journal, self)[item] = item
+            journal.log((JournaledSet.discard, self, item))
+        super()._insert(item)
+
+    def _delete(self, item: Any) -> Any:
+        journal = current.get()
+        if journal is None:
+            return super()._delete(item)
+        held: list[Any] = []  # only the deletion reveals which of the equal objects the set has
+        journal.log((JournaledSet.update, self, held))
+        held.append(super()._delete(item))
+        return held[0]
+
+
+def unchecked_keys(journal: Journal, container: Any) -> dict[Any, Any]:
+    """Return the keys that need a check at the commit. Each maps to the stored key if that is new, else to `ABSENT`."""
+    found = journal.unchecked.get(id(container))
+    if found is None:
+        found = journal.unchecked[id(container)] = container, {}
+    keys: dict[Any, Any] = found[1]
+    return keys

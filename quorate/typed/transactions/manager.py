@@ -1,0 +1,334 @@
+"""Runs the calls of one replica as transactions."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext
+from enum import Enum, auto
+from operator import is_
+from typing import TYPE_CHECKING, Any
+
+from quorate.actors.runtime.disposal import dispose
+from quorate.actors.runtime.native_threads import original
+from quorate.actors.runtime.slices import can_pause, holding, without_pauses
+
+from ..encoding import Misfit, Unacceptable
+from ..records import Tuples
+from .barriers import add_barrier
+from .dicts import end_deferral
+from .journal import Journal, Step, current
+from .rules import Admission, RecordRule, Rules, linked_records
+from .sequences import journal_heaps
+
+if TYPE_CHECKING:
+    from ..carried import Carried
+    from ..specification import Specification
+
+_CONTAINERS = (list, dict, set, deque, tuple, frozenset)
+
+
+class Unsavable(Exception):
+    """A command or an alarm has stored a value that a snapshot could not save."""
+
+
+class Transaction(Journal):
+    """A command or an alarm that is running. Leaving the context undoes it, unless it has been committed."""
+
+    __slots__ = ("_arguments", "_before", "_fields", "_manager", "_token")
+
+    def __init__(self, manager: Transactions, fields: dict[str, Any], arguments: Sequence[Any]) -> None:
+        super().__init__()
+        self._manager = manager
+        self._fields = fields
+        self._arguments = arguments
+        self._before = fields.copy()
+        self.log((_put_back_fields, fields, self._before))
+        self._token: Any = current.set(self)
+
+    def __enter__(self) -> Transaction:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stop_logging()
+        if self.steps:
+            self.roll_back()
+
+    def _stop_logging(self) -> None:
+        if self._token is not None:
+            current.reset(self._token)
+            self._token = None
+
+    def commit(self) -> None:
+        """Keep the changes; raise `Unsavable` if a snapshot could not save them."""
+        self._stop_logging()
+        fields, before = self._fields, self._before
+        has_same_fields = _are_same(fields, before)
+        if self.records or self.unchecked or not has_same_fields:
+            with without_pauses() if can_pause() else nullcontext():
+                self._admit(has_same_fields)
+        for changed in self.deferring:
+            end_deferral(changed)
+        self.steps.clear()
+
+    def _admit(self, has_same_fields: bool) -> None:
+        manager = self._manager
+        own = manager.specification
+        new = set()
+        if own.has_links:
+            new = {key for key, (_, values) in self.records.items() if values is None}
+            new |= linked_records(self._arguments, own.records)
+        admission = Admission(is_strict=True, new=new)
+        if not has_same_fields:
+            self._admit_fields(admission)
+        for record, values in self.records.values():
+            if values is not None:
+                manager.admit_record(record, values, admission)
+        for container, changes in self.unchecked.values():
+            try:
+                container._rule.admit_changes(container, changes, admission)
+                admission.finish()
+            except Misfit as misfit:
+                name = next((name for name, value in self._fields.items() if value is container), "")
+                if container._rule.is_certain and (name or not self._may_have_removed_objects()):
+                    raise _unsavable(name or f"a {container._rule.text}", misfit) from None
+                manager.check_whole(self._fields, admission)
+                return
+
+    def _admit_fields(self, admission: Admission) -> None:
+        fields, before, manager = self._fields, self._before, self._manager
+        for name in sorted(fields.keys() ^ before.keys()):
+            problem = Unacceptable("must be a field" if name in fields else "must not be deleted")
+            raise _unsavable(name, problem)
+        for name, value in fields.items():
+            if value is not before[name]:
+                manager.admit_field(fields, name, admission)
+
+    def _may_have_removed_objects(self) -> bool:
+        """Whether a container that was in the state at the beginning may have left it."""
+        removed = [value for name, value in self._before.items() if self._fields[name] is not value]
+        removed += [value for step in self.steps[1:] for value in step[2:]]
+        records = self._manager.specification.records
+        return any(isinstance(value, _CONTAINERS) or type(value) in records for value in removed)
+
+
+def _unsavable(what: str, misfit: Misfit) -> Unsavable:
+    return Unsavable(f"{misfit.describe(what)}, or the state could not be saved; correct the code, or the annotation")
+
+
+def _are_same(fields: dict[str, Any], before: dict[str, Any]) -> bool:
+    return len(fields) == len(before) and all(map(is_, fields.values(), before.values()))
+
+
+def _put_back_fields(fields: dict[str, Any], before: dict[str, Any]) -> None:
+    fields.update(before)
+    if len(fields) > len(before):
+        for name in fields.keys() - before.keys():
+            del fields[name]
+
+
+class _Untracked(nullcontext["_Untracked"]):
+    """Stands in for a transaction below `TRANSACTION_LEVEL`, where every change stays."""
+
+    def __enter__(self) -> _Untracked:
+        return self
+
+    def commit(self) -> None:
+        pass
+
+
+_UNTRACKED = _Untracked()
+
+
+class _Disturbed(BaseException):
+    """A query has seen the changes of another thread's query."""
+
+
+class _Query(Journal):
+    """A query that is running. It takes the lock when it first changes something.
+
+    Args:
+        is_alone: whether its caller holds the lock.
+    """
+
+    __slots__ = ("_is_alone", "_is_writer", "_manager", "_writes")
+
+    def __init__(self, manager: Transactions, is_alone: bool) -> None:
+        super().__init__()
+        self.log = self._log_first
+        self._manager = manager
+        self._writes = manager.writes
+        self._is_alone = is_alone
+        self._is_writer = False
+        if manager.writers and not is_alone:
+            raise _Disturbed
+
+    @property
+    def is_disturbed(self) -> bool:
+        """Whether another query has changed something since this one began."""
+        return self._manager.writes != self._writes and not self._is_alone
+
+    def _log_first(self, step: Step) -> None:
+        manager = self._manager
+        manager.lock.acquire()
+        if self.is_disturbed:
+            manager.lock.release()
+            raise _Disturbed
+        self._is_writer = self._is_alone = True
+        manager.writers += 1
+        manager.writes += 1
+        self.log = self.steps.append
+        self.log(step)
+
+    def end(self) -> None:
+        """Undo the changes."""
+        self.log = self.steps.append  # ends a reference cycle
+        if self._is_writer:
+            self.roll_back()
+            self._is_writer = False
+            self._manager.writers -= 1
+            self._manager.lock.release()
+
+
+class Containers(Enum):
+    """What the containers in a state are."""
+
+    PLAIN = auto()  # below `TRANSACTION_LEVEL`, so that earlier entries replay exactly as they ran
+    MIXED = auto()  # after a change outside a transaction
+    CONVERTING = auto()
+    JOURNALED = auto()
+
+
+class Transactions:
+    """The transactions of one replica.
+
+    Attributes:
+        lock: hold it to read the state outside a call, because a query in another thread may have changed it.
+        writers: the number of running queries that have changed something.
+        writes: the number of queries that have ever changed something.
+    """
+
+    def __init__(self, specification: Specification) -> None:
+        self.specification = specification
+        self.containers = Containers.MIXED
+        self.lock: Any = original("_thread", "RLock")()
+        self.writers = 0
+        self.writes = 0
+        self._rules = Rules()
+        for cls, kind in specification.records.items():
+            if not isinstance(kind, Tuples):
+                add_barrier(cls, [field.attribute for field in kind.fields])
+
+    @property
+    def are_on(self) -> bool:
+        """Whether the feature level makes commands transactions."""
+        return self.containers is not Containers.PLAIN
+
+    def turn(self, is_on: bool) -> None:
+        """Follow the feature level. It only falls while the state is still unused, or is about to be replaced."""
+        if is_on != self.are_on:
+            self.containers = Containers.MIXED if is_on else Containers.PLAIN
+
+    def note_outside_change(self) -> None:
+        """Note that the state may have gained plain containers."""
+        if self.containers is Containers.JOURNALED:
+            self.containers = Containers.MIXED
+
+    def begin(self, fields: dict[str, Any], arguments: Sequence[Any]) -> Transaction | _Untracked:
+        """Return the context in which a command or an alarm runs."""
+        return _UNTRACKED if self.containers is Containers.PLAIN else Transaction(self, fields, arguments)
+
+    def prepare(self, fields: dict[str, Any], carried: Carried) -> None:
+        """Make all containers journaled, if that is due. This may pause."""
+        with holding(self.lock):
+            if self.containers is not Containers.MIXED:
+                return
+            self.containers = Containers.CONVERTING
+            try:
+                self._rules = Rules()
+                self._convert(fields, carried)
+            except BaseException:
+                self.containers = Containers.MIXED
+                raise
+            self.containers = Containers.JOURNALED
+
+    def assign(self, fields: dict[str, Any], values: dict[str, Any], carried: Carried) -> None:
+        """Set some fields outside a transaction. This may pause, but only before it changes any."""
+        if self.are_on:
+            self._convert(values, carried)
+            if values.keys() == self.specification.attributes.keys():
+                self.containers = Containers.JOURNALED
+        fields.update(values)
+
+    def _convert(self, values: dict[str, Any], carried: Carried) -> None:
+        """Journal the containers in the values of fields. A wrong value stays, so that a command can correct it."""
+        journal_heaps()
+        admission = Admission(is_strict=False, new=None)
+        for name in [name for name in self.specification.attributes if name in values]:
+            self.admit_field(values, name, admission)
+        carried.follow(admission.replaced)
+        garbage = [admission]
+        del admission
+        dispose(garbage)
+
+    def check_whole(self, fields: dict[str, Any], begun: Admission) -> None:
+        """Complete a commit by admitting the whole state; raise `Unsavable` if a snapshot could not save it."""
+        admission = Admission(is_strict=True, new=None)
+        admission.replaced = begun.replaced
+        self.containers = Containers.MIXED  # after a rollback, they would remember the wrong rules
+        self._rules = Rules()
+        for name in self.specification.attributes:
+            self.admit_field(fields, name, admission)
+        self.containers = Containers.JOURNALED
+
+    def admit_field(self, fields: dict[str, Any], name: str, admission: Admission) -> None:
+        """Admit the value of one of the machine's fields."""
+        try:
+            fields[name] = admission.admit(self._rules.of(self.specification.attributes[name].kind), fields[name])
+            admission.finish()
+        except Misfit as misfit:
+            raise _unsavable(name, misfit) from None
+
+    def admit_record(self, record: Any, before: tuple[Any, ...], admission: Admission) -> None:
+        """Admit the changed fields of a record that is older than the transaction."""
+        kind = self.specification.records.get(type(record))
+        if kind is None:  # it belongs to another machine, or its class has been replaced
+            return
+        rule = self._rules.of(kind)
+        assert isinstance(rule, RecordRule)
+        try:
+            rule.admit_contents(record, admission, before)
+            admission.finish()
+        except Misfit as misfit:
+            raise _unsavable(kind.text, misfit) from None
+
+    def query(self, fields: dict[str, Any], run: Callable[[], bytes]) -> bytes:
+        """Run a query, and undo whatever it has changed.
+
+        Queries run side by side, so that a slow one in the host's thread does not hold up the member's loop. One that
+        has overlapped with another's changes runs again, alone.
+        """
+        try:
+            return _answer(_Query(self, is_alone=False), fields, run)
+        except _Disturbed:
+            pass
+        with self.lock:
+            return _answer(_Query(self, is_alone=True), fields, run)
+
+
+def _answer(query: _Query, fields: dict[str, Any], run: Callable[[], bytes]) -> bytes:
+    before = fields.copy()
+    token = current.set(query)
+    try:
+        return run()
+    finally:
+        try:
+            current.reset(token)
+            if not _are_same(fields, before):
+                query.log((_put_back_fields, fields, before))
+            query.end()
+        except BaseException:  # such as Ctrl-C in the middle of the rollback
+            query.end()
+            raise
+        if query.is_disturbed:
+            raise _Disturbed
