@@ -68,6 +68,13 @@ def scramble_sequence(value, dice):
     dice.pick(SEQUENCE_WAYS + (LIST_WAYS if is_list else DEQUE_WAYS))(value, at, other)
 
 
+def ordered(key):
+    """Plain Python's sets have another order."""
+    if isinstance(key, tuple):
+        return tuple(map(ordered, key))
+    return sorted(key) if isinstance(key, frozenset) else key
+
+
 def swap(value, at, other):
     value[at], value[other] = value[other], value[at]
 
@@ -111,12 +118,12 @@ DICT_WAYS = (
     lambda value, key, item: value.__delitem__(key),
     lambda value, key, item: value.__delitem__("absent"),
     lambda value, key, item: value.__setitem__(key, value.pop(key)),
-    lambda value, key, item: value.pop(key, None) is item,
-    lambda value, key, item: value.popitem()[0],
-    lambda value, key, item: value.setdefault(next(iter(value)), item) is item,
+    lambda value, key, item: value.pop(key, None) is None,
+    lambda value, key, item: ordered(value.popitem()[0]),
+    lambda value, key, item: value.setdefault(next(iter(value)), item) is None,
     lambda value, key, item: value.__ior__({key: item}) is value,
     lambda value, key, item: value.clear(),
-    lambda value, key, item: list(reversed(value.items()))[0][0],
+    lambda value, key, item: ordered(next(reversed(value.items()))[0]),
 )
 ORDERED_WAYS = (
     lambda value, key, item: value.popitem(last=False)[0],
@@ -125,9 +132,9 @@ ORDERED_WAYS = (
 )
 SET_WAYS = (
     lambda value: value.discard(1),
-    lambda value: value.remove(max(value)),
-    lambda value: value.__ixor__(set(sorted(value)[:2])),
-    lambda value: value.intersection_update(sorted(value)[1:]),
+    lambda value: value.remove(max(value, key=ordered)),
+    lambda value: value.__ixor__(set(sorted(value, key=ordered)[:2])) is value,
+    lambda value: value.intersection_update(sorted(value, key=ordered)[1:]),
     lambda value: value.clear(),
 )
 
@@ -166,7 +173,7 @@ def seen(kind, value, dice):
     if isinstance(value, BaseModel):
         return repr([value.model_dump_json(exclude_unset=True), value == value.model_copy(deep=True)])
     if isinstance(value, set):
-        return repr([sorted(value), value == set(value), len(copy.copy(value))])
+        return repr([sorted(map(ordered, value)), value == set(value), len(copy.copy(value))])
     if isinstance(value, dict) and kind in MORE and "frozenset" not in repr(kind.annotation):
         ways = (
             lambda: dict(value),
