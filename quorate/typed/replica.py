@@ -50,7 +50,7 @@ from .safety.in_force import SchemaInForce
 from .safety.schema import FIELDS, Key, Schema, label
 from .safety.state_shape import StateFit, StateShape, state_difference
 from .specification import Specification
-from .transactions.manager import Containers, Transactions, Unsavable
+from .transactions.manager import Containers, SawDeleted, Transactions, Unsavable, eagerly
 from .wall_time import WallTime
 
 HELPERS = ("now", "uuid", "random")
@@ -224,6 +224,8 @@ class Replica:
             except Refused as refusal:
                 return answers.refused(refusal, self._encoding(shape), self.level)
             return self._result(shape, result)
+        except SawDeleted:
+            return eagerly(self.answer, machine, known, request)
         except Exception as error:
             if not (known.are_commands and self._contains(machine, error)):
                 raise
@@ -280,7 +282,10 @@ class Replica:
             run = partial(self.answer, machine, own.queries, query)
         else:
             run = partial(own.defaultdicts.answer, machine, partial(self.answer, known=own.queries, request=query))
-        return self.transactions.query(vars(machine), run)
+        try:
+            return self.transactions.query(vars(machine), run)
+        except SawDeleted:
+            return eagerly(self.read, machine, query)
 
     def alarm_of(self, machine: Replicated, method: Any, args: tuple[Any, ...]) -> Alarm:
         """Return the identity of a call; raise `TypeError` if other members could not make it."""
@@ -313,6 +318,8 @@ class Replica:
                 with self.guard:
                     method(*args)
                 transaction.commit()
+        except SawDeleted:
+            eagerly(self.ring, machine, alarm)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return

@@ -183,6 +183,7 @@ def seen(kind, value, dice):
             lambda: [value == dict(value), dict(value) != value],
             lambda: [len(value), 1 in value, value.get(2), list(value.values()), value.keys() & {"a"}],
             lambda: json.dumps(value),
+            lambda: sorted(json.loads(adapter(kind.annotation).dump_json(value, warnings=False)).items()),
             lambda: adapter(kind.annotation).validate_python(value),
             lambda: [copy.copy(value), copy.deepcopy(value), pickle.loads(pickle.dumps(value)), value.copy()],
         )

@@ -11,12 +11,26 @@ from collections.abc import Callable, Iterator
 from itertools import chain, filterfalse, repeat
 from typing import Any, ClassVar
 
+from .journal import current
+
 MAX_SKIPPED_KEYS = 1024  # or a loop that keeps deleting the first key would take quadratic time
 
 
 class _Deleted:
+    """Some C code, such as pydantic's serializer, reads a dict's storage directly. Its call must then run again."""
+
+    def __getattribute__(self, name: str) -> Any:
+        _note_sighting()
+        return object.__getattribute__(self, name)
+
     def __repr__(self) -> str:
-        return "<an item that this call has deleted>"
+        _note_sighting()
+        return "<deleted>"
+
+
+def _note_sighting() -> None:
+    if (journal := current.get()) is not None:
+        journal.has_seen_deleted = True
 
 
 DELETED: Any = _Deleted()

@@ -144,7 +144,7 @@ class _Dict(Journaled):
     def _defers(self: Any, journal: Journal) -> bool:
         """Prepare for a key to leave its position; return whether that must be deferred."""
         if self._deferral is None and id(self) not in journal.saved:
-            if len(self) <= MAX_REFILLED_KEYS:
+            if len(self) <= MAX_REFILLED_KEYS or journal.deferring is None:
                 self._stop_deferring()
                 return False
             journal.log((_cancel_deferral, self, type(self)))

@@ -29,10 +29,11 @@ class Journal:
         saved: the ids of the containers whose order has been saved, so that removals need no steps of their own.
         records: each record that the call has touched, by id, with its earlier values; None for these if it is new.
         unchecked: each container that may have gained a wrong or a plain value, by id, with the keys or positions.
-        deferring: the dicts that hold back their deletions.
+        deferring: the dicts that defer their deletions; None if they must not.
+        has_seen_deleted: whether the call has met such a deleted item.
     """
 
-    __slots__ = ("deferring", "log", "records", "saved", "steps", "unchecked")
+    __slots__ = ("deferring", "has_seen_deleted", "log", "records", "saved", "steps", "unchecked")
 
     rollbacks: ClassVar[int] = 0  # in this process; see `stable`
 
@@ -42,7 +43,8 @@ class Journal:
         self.saved: set[int] = set()
         self.records: dict[int, tuple[Any, tuple[Any, ...] | None]] = {}
         self.unchecked: dict[int, tuple[Any, Any]] = {}
-        self.deferring: list[Any] = []
+        self.deferring: list[Any] | None = [] if may_defer.get() else None
+        self.has_seen_deleted = False
 
     def roll_back(self) -> None:
         """Undo the changes, latest first. This journal must not be `current`."""
@@ -56,6 +58,7 @@ class Journal:
 
 
 current: ContextVar[Journal | None] = ContextVar("quorate_journal", default=None)
+may_defer = ContextVar("quorate_may_defer", default=True)
 
 
 def stable(items: Any) -> Iterable[Any]:

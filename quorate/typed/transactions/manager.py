@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from enum import Enum, auto
 from operator import is_
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.native_threads import original
@@ -17,7 +17,7 @@ from ..encoding import Misfit, Unacceptable
 from ..records import Tuples
 from .barriers import add_barrier
 from .dicts import end_deferral
-from .journal import Journal, Step, current
+from .journal import Journal, Step, current, may_defer
 from .rules import Admission, RecordRule, Rules, linked_records
 from .sequences import journal_heaps
 
@@ -25,11 +25,26 @@ if TYPE_CHECKING:
     from ..carried import Carried
     from ..specification import Specification
 
+T = TypeVar("T")
+
 _CONTAINERS = (list, dict, set, deque, tuple, frozenset)
 
 
 class Unsavable(Exception):
     """A command or an alarm has stored a value that a snapshot could not save."""
+
+
+class SawDeleted(BaseException):
+    """A call has been undone, because it met an item whose deletion was deferred. Repeat it with `eagerly`."""
+
+
+def eagerly(run: Callable[..., T], *arguments: Any) -> T:
+    """Run a call whose deletions take effect at once. Undoing one takes as long as refilling the dict."""
+    token = may_defer.set(False)
+    try:
+        return run(*arguments)
+    finally:
+        may_defer.reset(token)
 
 
 class Transaction(Journal):
@@ -53,6 +68,8 @@ class Transaction(Journal):
         self._stop_logging()
         if self.steps:
             self.roll_back()
+        if self.has_seen_deleted:
+            raise SawDeleted
 
     def _stop_logging(self) -> None:
         if self._token is not None:
@@ -62,12 +79,14 @@ class Transaction(Journal):
     def commit(self) -> None:
         """Keep the changes; raise `Unsavable` if a snapshot could not save them."""
         self._stop_logging()
+        if self.has_seen_deleted:
+            return
         fields, before = self._fields, self._before
         has_same_fields = _are_same(fields, before)
         if self.records or self.unchecked or not has_same_fields:
             with without_pauses() if can_pause() else nullcontext():
                 self._admit(has_same_fields)
-        for changed in self.deferring:
+        for changed in self.deferring or ():
             end_deferral(changed)
         self.steps.clear()
 
@@ -332,3 +351,5 @@ def _answer(query: _Query, fields: dict[str, Any], run: Callable[[], bytes]) -> 
             raise
         if query.is_disturbed:
             raise _Disturbed
+        if query.has_seen_deleted:
+            raise SawDeleted
