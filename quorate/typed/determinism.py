@@ -106,6 +106,7 @@ class Guard:
 
     def __exit__(self, cls: object, error: BaseException | None, traceback: object) -> None:
         _running.reset(self._token)
+        del self._token  # `deepcopy` would reject it
         self._caller = None
         if self.seeded:
             self.seeded.clear()

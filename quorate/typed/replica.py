@@ -265,7 +265,7 @@ class Replica:
 
     def prepare(self, machine: Replicated) -> None:
         """Make the state fit for transactions, if that is due. This may pause."""
-        if self.transactions.containers is Containers.MIXED:
+        if self.transactions.containers is not Containers.JOURNALED:
             self.transactions.prepare(vars(machine), self._carried)
 
     def _encoding(self, shape: Shape) -> Encoding:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
+from copy import deepcopy
 from enum import Enum, auto
 from operator import is_
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -237,6 +238,12 @@ class Transactions:
         for cls, kind in specification.records.items():
             if not isinstance(kind, Tuples):
                 add_barrier(cls, [field.attribute for field in kind.fields])
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Transactions:
+        """Serve the copy of a machine, whose containers are plain."""
+        copy = Transactions(deepcopy(self.specification, memo))
+        copy.turn(self.are_on)
+        return copy
 
     @property
     def are_on(self) -> bool:
