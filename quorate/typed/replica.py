@@ -8,6 +8,7 @@ from __future__ import annotations
 from binascii import crc32
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from contextvars import Context
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any, ClassVar, NamedTuple, Protocol
@@ -298,7 +299,8 @@ class Replica:
             )
         if self.level < RELEASE_LEVEL and not PLAIN.issuperset(map(type, args)):
             self.schema.own.check_types(name, len(args), self.level)
-        return encode_call(self.schema, name, args)
+        # Outside the guard: only the first alarm of a process evaluates default factories, to fill some caches.
+        return Context().run(encode_call, self.schema, name, args)
 
     def ring(self, machine: Replicated, alarm: Alarm) -> None:
         """Call the method of an alarm that is due."""

@@ -474,3 +474,15 @@ def test_send_on_an_open_socket_is_reported(running, caplog):
         assert far.recv(4) == b"sold"
 
     assert "socket.sendall" in reports(caplog)[0][1]
+
+
+def test_first_alarm_with_a_record_is_not_blamed_for_its_unused_default():
+    class Reminders(Machine):
+        @command
+        def remind(self) -> None:
+            self.alarm(1, self.ring, Named(self.uuid()))
+
+        def ring(self, named: Named) -> None:
+            pass
+
+    do(Reminders(), "remind")
