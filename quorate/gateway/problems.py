@@ -86,7 +86,7 @@ _MEANINGS = {
     422: "A parameter or the body is invalid.",
     423: "The lock has another holder.",
     431: "The URL and headers are too large.",
-    500: "The command was applied, but there is no result. Do not repeat it.",
+    500: "The command has failed, or was applied but has no result. Repeat it only if `effect` is `none`.",
     502: "The gateway failed. The request may have taken effect.",
     503: "The cluster or the gateway is unavailable or overloaded. Retry only if `effect` is `none`.",
     504: "The cluster did not confirm the request. It may have taken effect, or may still do so.",

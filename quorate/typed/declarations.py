@@ -86,8 +86,8 @@ def command(method: Any = None, /, *, since: int = 1, was: str | None = None, fr
     members' states diverge: use `self.now()`, `self.uuid()` and `self.random()`, and do not depend on the order of a
     set.
 
-    To reject a call, raise `Refused` before changing anything; the caller gets that exception. After any other
-    exception the caller gets `CommandFailed`, and changes are not rolled back.
+    A command that raises is undone. To reject a call, raise `Refused`; the caller gets that exception. After any other
+    exception the caller gets `CommandFailed`.
 
     Args:
         since: the machine version that the command needs. Until that version is in force, calls raise `NeedsVersion`.
@@ -118,8 +118,8 @@ def query(method: Any = None, /, *, since: int = 1) -> Any:
         def count(self, name: str) -> int:
             return self.counts.get(name, 0)
 
-    Annotate every argument and the result. The method must not change the state, not even a cache, because it runs on
-    only one member. Exceptions reach the caller.
+    Annotate every argument and the result. Whatever the method changes is undone when it returns. Exceptions reach the
+    caller.
 
     By default a query is linearizable: it sees every command that was answered before it began. A caller can pass
     `consistency="lease"` or `"stale"` for a cheaper read, or call `client.method.wait(...)` to wait until the result is

@@ -20,7 +20,8 @@ class WrongArgument(UsageError, TypeError):
 class WrongState(UsageError, TypeError):
     """A field holds a value that its annotation does not allow, so the state cannot be saved in a snapshot.
 
-    The message names the field. Correct its annotation, or the command that stored the value.
+    A command that stores such a value fails, so it comes from `migrate`, or from an entry below feature level 8. The
+    message names the field.
     """
 
 

@@ -59,7 +59,7 @@ def command(
       2  usage error, such as an unknown NAME or a wrong argument
       3  timed out; nothing was changed
       4  the command may have taken effect, or did so and then failed
-      5  refused, for example by the machine
+      5  refused, or failed in the machine; nothing was changed
     """
     if arguments is not None and (words or name is None):
         raise click.UsageError("--arguments needs NAME, and replaces all other arguments")

@@ -1,4 +1,4 @@
-"""Makes a command take effect completely or not at all, and a query never (contract T9).
+"""Makes a command take effect completely or not at all, and a query never (contract T2).
 
 A copy of the state for each call would be far too slow, so the state logs its own changes. Its containers are
 subclasses of the standard ones (`dicts`, `sequences`, `journaled`), and the classes of its records have write barriers
