@@ -10,7 +10,7 @@ from quorate.actors.text import text_of
 from quorate.raft.features import SCHEMA_LEVEL
 
 MAX_LOGGED = 100
-_OWN_PACKAGES = (__package__, f"{__package__}.safety")
+_OWN_PACKAGES = (__package__, f"{__package__}.safety", f"{__package__}.transactions")
 
 _ENVIRONMENTAL = (MemoryError, OSError, ImportError, RecursionError, SystemError)
 
@@ -54,9 +54,9 @@ class Failures:
     def add(self, machine: str, call: str, error: Exception) -> None:
         self.count += 1
         trace = error.__traceback__
-        while trace and trace.tb_next and trace.tb_frame.f_globals.get("__package__") in _OWN_PACKAGES:
-            trace = trace.tb_next  # our own frames differ between a command's first calls and later ones
-        cause = type(error).__name__, raised_at(trace)
+        while trace and trace.tb_frame.f_globals.get("__package__") in _OWN_PACKAGES:
+            trace = trace.tb_next
+        cause = type(error).__name__, raised_at(trace) if trace else f"at the end of the {call}"
         self.last = f"{cause[0]}: {text_of(error)} ({cause[1]})"
         if self.is_silent or cause in self._logged or len(self._logged) == MAX_LOGGED:
             return

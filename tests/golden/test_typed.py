@@ -93,6 +93,7 @@ def test_golden_tables_are_written_and_read():
     restored.restore([golden])
 
     assert (restored.customers, restored.orders) == (machine.customers, machine.orders)
+    machine.__quorate__.use_level(7)
     assert b"".join(machine.snapshot()) == b"".join(restored.snapshot()) == golden
 
 

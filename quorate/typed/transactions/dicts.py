@@ -202,15 +202,15 @@ def end_deferral(changed: Any) -> None:
                 raw.move_to_end(changed, key)
 
 
-class JournaledDict(_Dict, dict[Any, Any]):  # type: ignore[misc]
+class JournaledDict(_Dict, dict[Any, Any]):
     """A dict in the state."""
 
     __slots__ = ("_deferral", "_rule")
 
-    _base = dict
+    _base: ClassVar[Any] = dict
 
 
-class JournaledCounter(Counter[Any], JournaledDict):  # type: ignore[misc]
+class JournaledCounter(Counter[Any], JournaledDict):
     """A `Counter` in the state. Its own methods come first, and change it through those of the dict."""
 
     __slots__ = ()
@@ -218,7 +218,7 @@ class JournaledCounter(Counter[Any], JournaledDict):  # type: ignore[misc]
     _base = Counter
 
 
-class JournaledDefaultDict(_Dict, defaultdict[Any, Any]):  # type: ignore[misc]
+class JournaledDefaultDict(_Dict, defaultdict[Any, Any]):
     """A `defaultdict` in the state."""
 
     __slots__ = ("_deferral", "_rule")
@@ -247,10 +247,10 @@ class JournaledDefaultDict(_Dict, defaultdict[Any, Any]):  # type: ignore[misc]
             unchecked_keys(journal, self)
         _FACTORY.__set__(self, factory)
 
-    default_factory = property(_FACTORY.__get__, _set_factory)  # type: ignore[assignment]
+    default_factory = property(_FACTORY.__get__, _set_factory)
 
 
-class JournaledOrderedDict(_Dict, OrderedDict[Any, Any]):  # type: ignore[misc]
+class JournaledOrderedDict(_Dict, OrderedDict[Any, Any]):
     """An `OrderedDict` in the state."""
 
     __slots__ = ("_deferral", "_rule")

@@ -11,7 +11,7 @@ from importlib.util import module_from_spec
 from itertools import islice
 from operator import index as as_index
 from types import ModuleType
-from typing import Any
+from typing import Any, SupportsIndex
 
 from ..interposition import intercept
 from .journal import Journal, current
@@ -246,7 +246,7 @@ class JournaledDeque(_Sequence, deque[Any]):  # type: ignore[misc]
         self._removing(0)
         return deque.popleft(self)
 
-    def rotate(self, n: int = 1, /) -> None:
+    def rotate(self, n: SupportsIndex = 1, /) -> None:
         count = as_index(n) % (len(self) or 1)
         if count <= len(self) // 2:
             self.extendleft([self.pop() for _ in range(count)])
