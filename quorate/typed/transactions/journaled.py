@@ -6,6 +6,7 @@ from operator import is_
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from .journal import Journal, current
+from .set_index import paced_if_long
 from .sets import SortedFrozenSet, SortedSet
 
 if TYPE_CHECKING:
@@ -42,10 +43,15 @@ def as_key(value: Any) -> Any:
     if not (is_frozenset or cls is tuple or (issubclass(cls, tuple) and hasattr(cls, "_fields"))):
         return value
     before = list(value)
-    items = [as_key(item) if isinstance(item, tuple | frozenset) else item for item in before]
+    items = as_keys(before)
     if cls is not frozenset and all(map(is_, items, before)):
         return value
     return SortedFrozenSet(items) if is_frozenset else tuple.__new__(cls, items)
+
+
+def as_keys(values: list[Any]) -> list[Any]:
+    """Apply `as_key` to each value. If they are many, this may pause."""
+    return [as_key(value) if isinstance(value, (tuple, frozenset)) else value for value in paced_if_long(values)]
 
 
 class JournaledSet(Journaled, SortedSet):

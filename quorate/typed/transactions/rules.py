@@ -27,7 +27,7 @@ from ..scalars import Choice, Plain, as_base
 from .barriers import getter
 from .classes import IN_STATE, with_variants
 from .journal import ABSENT, stable
-from .journaled import Journaled, as_key
+from .journaled import Journaled, as_key, as_keys
 from .sequences import Positions
 
 _EXACT = replace(VALUE_2, is_exact=True)
@@ -222,7 +222,11 @@ class TupleRule(Rule):
         if self._inner is None:
             self._inner = self._rules.inside(kind, self._place)
         items = list(value)
-        if isinstance(kind, Items):
+        if isinstance(kind, Items) and len(items) > MAX_RUN_ITEMS:
+            admitted = []
+            for run in in_runs(items, MAX_RUN_ITEMS):
+                admitted += admission.admit_all(self._inner[0], run, holders=2)
+        elif isinstance(kind, Items):
             admitted = admission.admit_all(self._inner[0], items)
         elif len(items) == len(self._inner):
             steps = [f".{name}" for name in value._fields] if isinstance(kind, Named) else [""] * len(items)
@@ -446,7 +450,7 @@ class SetRule(ContainerRule):
         self._item = item
 
     def _copy(self, value: Any) -> Any:
-        return super()._copy(list(map(as_key, value)) if self._item.classes else value)
+        return super()._copy(as_keys(list(value)) if self._item.classes else value)
 
     def admit_contents(self, container: Any, admission: Admission, holders: int = 1) -> None:
         if admission.is_strict or self._item.classes:

@@ -13,7 +13,7 @@ from quorate.actors.runtime.slices import can_pause, in_runs, pause
 
 from .set_order import Key, can_change, sort_key
 
-MAX_UNSLICED = 2000  # items
+_MAX_UNSLICED = 2000  # items
 _BLOCK = 512  # a block with twice as many items is split
 _NATURAL = (str, int, bytes)  # `<` orders items of one of these types as their keys would
 _last = itemgetter(-1)
@@ -25,6 +25,11 @@ def in_order(items: Iterable[Any]) -> list[Any]:
     if len(ordered) > 1:
         ordered.sort(key=None if _natural_type(ordered) else sort_key)
     return ordered
+
+
+def paced_if_long(items: Iterable[Any]) -> Iterable[Any]:
+    """Return the items; those of a long list with a pause after each run."""
+    return chain.from_iterable(in_runs(items)) if type(items) is list and len(items) > _MAX_UNSLICED else items
 
 
 def _natural_type(items: Iterable[Any]) -> type | None:
@@ -49,7 +54,7 @@ class SetIndex:
         """Sort `count` items. If they are many, this may pause."""
         self._mutable: dict[Any, Any] = {}  # items whose keys can change, which are sorted for each iteration
         self._blocks: list[list[Any]] = []  # none is empty
-        if count > MAX_UNSLICED and can_pause():
+        if count > _MAX_UNSLICED and can_pause():
             self._fill_in_slices(items)
             return
         listed = list(items)

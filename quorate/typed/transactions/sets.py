@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Self
 
-from .set_index import SetIndex, in_order
+from .set_index import SetIndex, in_order, paced_if_long
 
 MAX_UNINDEXED = 32  # items
 
@@ -77,7 +77,7 @@ class SortedSet(set[Any]):
             self.clear()
             self.update(items)
             return
-        set.update(self, items)
+        set.update(self, paced_if_long(items))
         self._changes = 0
         self._index: SetIndex | None = _first_index(self, items)
 
@@ -197,7 +197,7 @@ class SortedFrozenSet(frozenset[Any]):
     _index: SetIndex | None
 
     def __new__(cls, items: Iterable[Any] = (), /) -> Self:
-        self = super().__new__(cls, items)
+        self = super().__new__(cls, paced_if_long(items))
         self._index = _first_index(self, items)
         return self
 
@@ -222,3 +222,6 @@ class SortedFrozenSet(frozenset[Any]):
     __rsub__ = _derived(vars(frozenset)["__rsub__"])
     __rand__ = _derived(vars(frozenset)["__rand__"])
     __rxor__ = _derived(vars(frozenset)["__rxor__"])
+
+
+SORTED: dict[type, Any] = {set: SortedSet, frozenset: SortedFrozenSet}
