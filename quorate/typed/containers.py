@@ -30,6 +30,7 @@ from .scalars import Choice, Plain, as_base
 from .tables import Table, Written, are_all
 from .transactions.classes import STANDARD, class_of
 from .transactions.journal import stable
+from .transactions.sets import SORTED
 from .type_names import canonical
 
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
@@ -93,7 +94,7 @@ class Natural(Composite):
 class Items(Composite):
     """The serializer for a homogeneous list, tuple, set, frozenset or deque.
 
-    Set iteration order differs between members, so set items are sorted by their encoding.
+    A plain set's order differs between members, so set items are sorted by their encoding.
     """
 
     is_split = True
@@ -196,7 +197,8 @@ class Items(Composite):
         if self._class is list:
             return collected
         count = len(collected)
-        value = self._class(paced(drained(collected)) if encoding.is_sliced and count > MAX_RUN_ITEMS else collected)
+        cls = SORTED.get(self._class, self._class) if encoding.sorts_sets else self._class
+        value = cls(paced(drained(collected)) if encoding.is_sliced and count > MAX_RUN_ITEMS else collected)
         if len(value) < count:
             _check_merge(encoding)
         return value

@@ -173,6 +173,7 @@ class Encoding:
         has_tables: whether a snapshot uses encoding 3.
         is_local: whether a snapshot is written only to be read back at once; see `streams.Local`.
         is_sliced: whether a snapshot is being read, so that the work may pause; see `slices.py`.
+        sorts_sets: whether to read a set or a frozenset as one that iterates in order.
         budget: divides the snapshot being captured into runs.
         rows: the shared objects of the snapshot being written.
         follow: returns the shared object for a link and its kind, in the snapshot being read.
@@ -194,6 +195,7 @@ class Encoding:
     has_tables: bool = False
     is_local: bool = False
     is_sliced: bool = False
+    sorts_sets: bool = False
     budget: RunBudget | None = None
     rows: SharedObjects | None = None
     follow: Callable[[Any, Any, Encoding], Any] | None = None
@@ -236,5 +238,7 @@ REQUEST_1 = Encoding(MAX_DEPTH_1, is_first=True, is_request=True)
 REQUEST_2 = Encoding(MAX_ARGUMENT_DEPTH, is_request=True, has_zones=True)
 VALUE_1 = Encoding(MAX_DEPTH_1, is_first=True)
 VALUE_2 = Encoding(MAX_STATE_DEPTH, has_zones=True)
+SORTED_REQUEST = replace(REQUEST_2, sorts_sets=True)
+SORTED_VALUE = replace(VALUE_2, sorts_sets=True)
 LEAN = Encoding(MAX_STATE_DEPTH, has_zones=True, version=1, is_lean=True)
 """Encodes a value in a way that stays the same when its classes gain fields."""

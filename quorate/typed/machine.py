@@ -26,6 +26,8 @@ from .records import initial
 from .replica import HELPERS, Replica, name_in
 from .specification import Specification
 from .transactions.journal import current
+from .transactions.new_sets import sorted_if_new
+from .transactions.sets import SORTED
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -287,6 +289,8 @@ class Machine:
                 self._inside.transactions.note_outside_change()
             else:
                 journal.log((object.__setattr__, self, name, getattr(self, name, None)))
+                if type(value) in SORTED:
+                    value = sorted_if_new(value)
             super().__setattr__(name, value)
 
     # The state machine interface; see `raft.machines.protocols`

@@ -37,7 +37,7 @@ from .capture import Capture
 from .carried import Carried
 from .containers import PLAIN, OneOf
 from .determinism import Guard, Nondeterministic
-from .encoding import REQUEST_1, REQUEST_2, VALUE_1, VALUE_2, Encoding, Misfit
+from .encoding import REQUEST_1, REQUEST_2, SORTED_REQUEST, SORTED_VALUE, VALUE_1, VALUE_2, Encoding, Misfit
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .packing import Refusal, pack, pack_refusal, unpack, unpacker
@@ -212,8 +212,9 @@ class Replica:
     def answer(self, machine: Replicated, known: Requests, request: bytes) -> bytes:
         """Run a command or a query, and return its encoded answer."""
         is_first = self.is_first and known.are_commands  # queries are not replicated, so they can always use encoding 2
+        encoding = REQUEST_1 if is_first else SORTED_REQUEST if self.transactions.are_on else REQUEST_2
         try:
-            shape, arguments = known.parse(request, self.version, REQUEST_1 if is_first else REQUEST_2)
+            shape, arguments = known.parse(request, self.version, encoding)
         except Rejected as rejected:
             return rejected.answer
         declared = shape.declared
@@ -309,7 +310,7 @@ class Replica:
         if self._unfit_alarms and alarm in self._unfit_alarms:
             del self._unfit_alarms[alarm]
             return
-        name, args = call_of(self.schema, alarm)
+        name, args = call_of(self.schema, alarm, SORTED_VALUE if self.transactions.are_on else VALUE_2)
         if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:
             self.schema.use(stored)
         method = getattr(machine, name)

@@ -14,6 +14,8 @@ from typing import Any
 from ..interposition import set_on_type
 from . import journal as journals
 from .journal import ABSENT, Journal
+from .new_sets import sorted_if_new
+from .sets import SORTED
 
 _FIELDS_SET = "__pydantic_fields_set__"
 
@@ -80,8 +82,13 @@ class _Barrier:
                 (getattr(super(cls, record), name) if is_inherited else original.__get__(record))(attribute, *value)
                 return
             journal = journals.current.get()  # cloudpickle copies this function, and cannot copy the variable
-            if journal is not None and (id(record) not in journal.records or attribute not in names):
-                _save(journal, record, attribute not in names)
+            if journal is not None:
+                if id(record) not in journal.records or attribute not in names:
+                    _save(journal, record, attribute not in names)
+                if value and type(value[0]) in SORTED:
+                    item = value[0]
+                    del value  # its reference would count as an alias
+                    value = (sorted_if_new(item),)
             original(record, attribute, *value)
 
         return change

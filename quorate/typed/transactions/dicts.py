@@ -16,6 +16,8 @@ from quorate.actors.runtime.slices import in_runs
 from .deferral import DELETED, Deferral, Deferring, Items, Keys, Values
 from .journal import ABSENT, Journal, current, stable
 from .journaled import Journaled, as_key, unchecked_keys
+from .new_sets import sorted_if_new
+from .sets import SORTED
 
 MAX_REFILLED_KEYS = 256
 
@@ -79,6 +81,8 @@ class _Dict(Journaled):
                     self._deferral.insert(key, old)
             if type(value) not in rule.item_types:
                 unchecked_keys(journal, self).setdefault(key, ABSENT)
+                if type(value) in SORTED:
+                    value = sorted_if_new(value)
         self._raw.__setitem__(self, key, value)
 
     def __delitem__(self: Any, key: Any) -> None:
@@ -102,6 +106,8 @@ class _Dict(Journaled):
 
     def setdefault(self: Any, key: Any, default: Any = None) -> Any:
         if key not in self:
+            if type(default) in SORTED and current.get() is not None:
+                default = sorted_if_new(default)
             self[key] = default
         return self[key]
 
@@ -237,8 +243,8 @@ class JournaledDefaultDict(_Dict, defaultdict[Any, Any]):
     def __missing__(self, key: Any) -> Any:
         if self.default_factory is None:
             raise KeyError(key)
-        value = self[key] = self.default_factory()
-        return value
+        self[key] = self.default_factory()
+        return self[key]
 
     def _set_factory(self, factory: Callable[[], Any] | None) -> None:
         journal = current.get()

@@ -123,7 +123,8 @@ class SetIndex:
         """Return the block and the position in it where an item belongs."""
         blocks = self._blocks
         last = len(blocks) - 1
-        if type(item) is self._natural:
+        is_natural = type(item) is self._natural
+        if is_natural:
             number = bisect_left(blocks, item, 0, last, key=_last)
             return number, bisect_left(blocks[number], item)
         key = sort_key(item)
