@@ -189,6 +189,7 @@ class TypedActor(SharingActor):
 
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
     __slots__ = (
+        "_audit",
         "_checksums",
         "_in_force",
         "_rollout",
@@ -228,7 +229,8 @@ class TypedActor(SharingActor):
         self._checksums = sessions.typed.checksums
         self._rollout = machine.begin_rollouts(snapshots, fetch, reads, lambda: comparison.diverged)
         node.may_propose = self._rollout.may_append  # type: ignore[method-assign]
-        duties = [self._wall_clock, machine, self._rollout, schemas] + duties + [comparison]
+        self._audit = machine.new_audit(ports[3].read_snapshot)
+        duties = [self._wall_clock, machine, self._rollout, schemas] + duties + [self._audit, comparison]
         self.last_snapshot = LastSnapshot(node, snapshots, self._wake)
         self.idle_snapshots = IdleSnapshots(node, snapshots, sessions.typed)
         duties.append(self.idle_snapshots)
@@ -329,6 +331,7 @@ class TypedActor(SharingActor):
         """Fail all pending requests when the node stops."""
         self.work.cancel()
         self._machine.migration.close()
+        self._audit.close()
         super().abandon(reason)
 
     def _settle(self, first: int, answers: "list[object]") -> None:
@@ -360,6 +363,7 @@ class TypedActor(SharingActor):
             super()._on_chunk_read(message, now)
 
     def _on_snapshot_saved(self, message, now: int) -> None:
+        self._audit.keep_entries(message.snapshot)
         super()._on_snapshot_saved(message, now)
         self._source.on_saved(now)
 

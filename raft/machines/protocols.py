@@ -230,12 +230,15 @@ class ResultChecksums(Protocol):
     tables: dict[int, tuple[int, bytes]]
     unreported: list[int]
     disputes: dict[int, str]
+    audited: tuple[int, bytes] | None
     answered_index: int
     is_outvoted: bool
     heal: Callable[[int, str], bool]
     replies: Callable[[Callable[[bytes], bytes]], Iterable[bytes]]
 
     def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...
+
+    def report_replay(self, index: int, table: bytes) -> None: ...
 
     def take_doubt(self) -> bool: ...
 

@@ -4,9 +4,15 @@ At a `CHECK` entry, a second after a command, each member reports a *table* with
 `COMPARE` entry (see `state_comparison.py`) it also reports one with a checksum for each field. If they differ, the
 leader logs a `VERDICT` with the majority's table, or else with its own, and each member judges itself by it.
 `quorate.typed.safety.checksums` makes the tables, and judges.
+
+A member that differs from such a majority gives its state up, although code outside a command may have changed the
+others alike. So from `TRANSACTION_LEVEL` on, an *audit* comes first. The leader logs a verdict of the kind `AUDIT`,
+which binds nobody. Unless it says that the states agree, each member replays its log up to the comparison
+(`quorate.typed.safety.audit`), and reports the table of that replay. `_Audit` draws the binding verdict from those.
 """
 
 from ..errors import ProposalRefused
+from ..features import TRANSACTION_LEVEL
 from ..machines.session_commands import check, verdict
 from ..messages import Message, is_number
 
@@ -15,9 +21,10 @@ if TYPE_CHECKING:
     from ..machines.sessions import SessionMachine
     from ..node import Node
 
-RESULTS, STATE = KINDS = (0, 1)
+RESULTS, STATE, AUDIT = KINDS = (0, 1, 2)
 LAYOUT_BYTES = 2  # begin a table; tables with different layouts cannot be compared
 CHECK_MS = 1000
+AUDIT_TIMEOUT = 2  # in election timeouts, until a later comparison may replace an audit; it doubles each time
 
 
 class ChecksumReport(Message):
@@ -48,6 +55,46 @@ class _Tally:
         self.diverged: "list[str]" = []
 
 
+class _Audit:
+    """The members' replays up to one comparison.
+
+    Args:
+        states: the members' tables at that comparison. Late ones are added.
+        usual: the table that most of them have.
+
+    Attributes:
+        replays: the table of each member's replay; empty if it could not replay.
+    """
+
+    def __init__(self, term: int, index: int, states: "dict[str, bytes]", usual: bytes, timeout_ms: int, now: int):
+        self.term = term
+        self.index = index
+        self.states = states
+        self.usual = usual
+        self.replays: "dict[str, bytes]" = {}
+        self.timeout_ms = timeout_ms
+        self.until_ms = now + timeout_ms
+        self.is_decided = False
+
+    def outcome(self, full: "list[str]", is_complete: bool) -> "bytes | None":
+        """Return the table towards which members may heal; b"" if there is none, and None if it is too early to say.
+
+        Args:
+            full: the members that have a state.
+            is_complete: whether no further replay is to be expected.
+        """
+        replays = [self.replays[one] for one in full if one in self.replays]
+        for table in replays:
+            if table and 2 * replays.count(table) > len(full):
+                if table in self.states.values():
+                    return table
+                return b"" if is_complete else None
+        if not (is_complete and 2 * len(replays) > len(full)):
+            return None
+        # No majority of replays agrees. That of the states decides, if a replay confirms it or none was possible.
+        return self.usual if self.usual in replays or not any(replays) else b""
+
+
 class ChecksumComparison:
     """Reports this member's tables and, on the leader, compares those of all members.
 
@@ -62,7 +109,8 @@ class ChecksumComparison:
         self._machine = machine
         self._checksums = machine.typed.checksums
         self._release = machine.typed.release
-        self._tallies = [_Tally() for _ in KINDS]
+        self._tallies = [_Tally(), _Tally()]  # of results, and of states
+        self._audit: "_Audit | None" = None  # the last one that this member has asked for
         self._doubted_index = 0  # where results last differed, until the next verdict on the states
         self._term = 0  # the last term in which this leader proposed a check
         self._due_ms: "int | None" = None
@@ -103,12 +151,18 @@ class ChecksumComparison:
 
     def on_checksum_report(self, report: ChecksumReport, now: int) -> None:
         """Record a member's table, and propose a verdict if the tables for that index call for one."""
+        if report.kind == AUDIT:
+            self._on_replay(report, now)
+            return
         node, tally, kind = self._node, self._tallies[report.kind], report.kind
         if node.leading is None or report.index < tally.index:
             return
         if report.index > tally.index:
             tally.index, tally.tables, tally.verdict = report.index, {}, b""
         tally.tables[report.sender] = report.table
+        audit = self._current_audit() if kind == STATE else None
+        if audit is not None and audit.index == tally.index and audit.is_decided:
+            return
         full = self._full_members()
         reported = [one for one in full if one in tally.tables]
         tables = [tally.tables[one] for one in reported]
@@ -130,12 +184,52 @@ class ChecksumComparison:
             self._doubted_index = tally.index
         # Even states that agree get a verdict after results have differed: it clears the members that were outvoted.
         is_awaited = kind in self._checksums.disputes or (kind == STATE and 0 < self._doubted_index <= tally.index)
-        if differing or (has_majority and is_awaited):
+        is_auditing = audit is not None and not audit.is_decided
+        if not (differing or (has_majority and (is_awaited or is_auditing))):
+            return
+        needs_audit = kind == STATE and has_majority and node.configuration.feature_level >= TRANSACTION_LEVEL
+        timeout_ms = AUDIT_TIMEOUT * node.config.election_timeout_ms
+        if needs_audit and audit is not None and is_auditing:
+            if now < audit.until_ms:
+                self._machine.state.suspect()  # look again, in case the replays are lost
+                return
+            timeout_ms = 2 * audit.timeout_ms
+        if needs_audit:
+            command = verdict(AUDIT, tally.index, not differing, usual)
+        else:
             command = verdict(kind, tally.index, has_majority, usual)
-            if command != tally.verdict and self._propose(command, now):
-                tally.verdict = command
-                if kind == STATE and is_awaited:
-                    self._doubted_index = 0
+        if command != tally.verdict and self._propose(command, now):
+            tally.verdict = command
+            if kind == STATE and is_awaited:
+                self._doubted_index = 0
+            if needs_audit:
+                self._audit = (
+                    _Audit(node.term, tally.index, tally.tables, usual, timeout_ms, now) if differing else None
+                )
+
+    def _current_audit(self) -> "_Audit | None":
+        audit = self._audit
+        return audit if audit is not None and self._node.leads(audit.term) else None
+
+    def _on_replay(self, report: ChecksumReport, now: int) -> None:
+        """Record the table of a member's replay, and propose the verdict on the states once the replays allow one."""
+        node, audit = self._node, self._current_audit()
+        if audit is None or audit.index != report.index or audit.is_decided:
+            return
+        assert node.leading is not None
+        audit.replays[report.sender] = report.table
+        full = self._full_members()
+        compared = [one for one in full if one in audit.states]
+        awaited = [one for one in compared if one not in audit.replays]
+        table = audit.outcome(full, not any(one == node.id or node.leading.hears(one, now) for one in awaited))
+        if table is None:
+            return
+        standard = table or audit.states.get(node.id, audit.usual)
+        audit.is_decided = self._propose(verdict(STATE, audit.index, bool(table), standard), now)
+        if audit.is_decided and standard != audit.usual:
+            diverged = [one for one in compared if _differ(audit.states[one], standard)]
+            self._tallies[STATE].diverged = diverged
+            self._checksums.report(STATE, diverged, standard, audit.usual)
 
     def _full_members(self) -> "list[str]":
         configuration = self._node.configuration

@@ -37,9 +37,12 @@ def deploy(tmp_path):
     """A function that starts the member with a number, with a class."""
     peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3))}
     with ExitStack() as stack:
-        yield lambda number, machine: stack.enter_context(
-            Member(machine, name=f"n{number}", peers=peers, data_dir=tmp_path / str(number), wait_ready=False, **QUICK)
-        )
+
+        def start(number, machine, **settings):
+            own = {"name": f"n{number}", "data_dir": tmp_path / str(number)}
+            return stack.enter_context(Member(machine, peers=peers, wait_ready=False, **own, **QUICK, **settings))
+
+        yield start
 
 
 def ready(*members):
@@ -110,6 +113,32 @@ def test_minority_that_differs_heals(deploy, logged):
     until(lambda: has_logged(logged, "ERROR", "in the field total, and takes the majority's state"))
 
     until(lambda: other.ready and other.local.balance() == 1, "has it healed")
+
+
+class Robbed(Till):
+    @query
+    def rob(self) -> None:
+        object.__setattr__(self, "total", 0)
+
+
+@pytest.mark.contract("M16")
+def test_majority_that_was_changed_outside_the_log_heals_although_it_has_saved_the_change(deploy, logged, tmp_path):
+    members = ready(*[deploy(number, Robbed) for number in range(3)])
+    members[0].calls.add(100, timeout=T)
+    for member in members:
+        member.close()
+    intact = list(tmp_path.rglob("*.snap"))
+    members = ready(*[deploy(number, Robbed, snapshot_entries=5, snapshot_tail_entries=0) for number in range(3)])
+    until(lambda: all(member.local.balance() == 100 for member in members))
+    leader = leader_of(members)
+
+    for member in (leader, members[members.index(leader) - 1]):
+        member.local.rob()
+    while any(file.exists() for file in intact):
+        leader.calls.add(0, timeout=T)
+
+    until(lambda: all(member.ready and member.local.balance() == 100 for member in members), "have they healed")
+    assert has_logged(logged, "ERROR", "differs from a replay of its own log in the field total")
 
 
 @pytest.mark.contract("M16")

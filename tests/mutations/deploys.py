@@ -5,6 +5,7 @@ from __future__ import annotations
 from .mutation import STORIES, Mutation, in_core
 
 _REPLAYS = "tests/deploys/test_replays.py"
+_HEALING = "tests/typed/test_healing.py"
 
 
 def _in_replay(name: str, before: str, after: str, test: str = "") -> Mutation:
@@ -15,7 +16,41 @@ def _in_release(name: str, before: str, after: str) -> Mutation:
     return Mutation(name, (("quorate/typed/releases/in_force.py", before, after),))
 
 
+def _in_audit(name: str, before: str, after: str) -> Mutation:
+    return Mutation(name, (("quorate/typed/safety/audit.py", before, after),), _HEALING)
+
+
 DEPLOYS = (
+    Mutation(
+        "audit heals towards the majority of states, whatever the replays say",
+        (
+            (
+                "raft/members/checksum_comparison.py",
+                "                    return table\n",
+                "                    return self.usual\n",
+            ),
+        ),
+        _HEALING,
+    ),
+    Mutation(
+        "replica heals on a verdict that no audit has confirmed",
+        (
+            (
+                "quorate/typed/safety/checksums.py",
+                "if is_binding and has_majority and where",
+                "if has_majority and where",
+            ),
+        ),
+        _HEALING,
+    ),
+    _in_audit(
+        "audit replays from the newest snapshot", "self._bases[-1:] + self._newest_base()", "self._newest_base()"
+    ),
+    _in_audit(
+        "audit that is repeated starts from a snapshot with the difference",
+        "(self._checksums.audited or self._checksums.disputes)",
+        "self._checksums.disputes",
+    ),
     _in_replay(
         "class not checked against the noted schema",
         "        if _SCHEMA in self._latest:\n",

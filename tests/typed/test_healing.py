@@ -1,14 +1,18 @@
-"""A replica that differs takes the majority's state, unless that would contradict what callers were told."""
+"""A replica that differs takes the state that the log explains, unless that contradicts what callers were told."""
 
 import pytest
 
+from quorate.raft.members.checksum_comparison import AUDIT, ChecksumReport
 from quorate.typed.releases.healing import MAX_HEALS
+from quorate.typed.safety import audit
 from tests.support.logs import captured_log
 from tests.typed.rollouts import DEARER, new_shop
 
 pytestmark = pytest.mark.contract("M16")
 
 ALL = ("n1", "n2", "n3")
+RARELY_MS = 5000
+OFTEN_SAVED = {"compare_ms": RARELY_MS, "snapshot_entries": 10, "snapshot_tail_entries": 0}
 
 
 @pytest.fixture
@@ -58,15 +62,93 @@ def test_replica_that_keeps_differing_stops(shop):
     assert shop.stopped == ["n3"]
 
 
-def test_state_that_explains_the_acknowledged_results_is_not_overwritten(shop):
-    corrupt(shop, "pay", n2=1, n3=1)
+def totals(shop):
+    return [shop.machine(id).total for id in ALL]
+
+
+def heals(shop):
+    return [shop.status(id)["heals"] for id in ALL]
+
+
+@pytest.mark.parametrize("command", ["pay", "tip"])
+@pytest.mark.parametrize("right", ["n1", "n3"])
+def test_majority_that_was_changed_outside_the_log_heals_towards_the_minority(shop, right, command):
+    with captured_log() as lines:
+        corrupt(shop, command, **{id: 1 for id in ALL if id != right})
+
+    assert totals(shop) == [270] * 3
+    assert heals(shop) == [int(id != right) for id in ALL]
+    assert [line for line in lines if "differs from a replay of its own log in the field total" in line]
+    assert shop.call("pay", 100) == 360
+
+
+def corrupt_and_save(shop):
+    """Change n1 and n2 between two comparisons, and write until their snapshots have the change."""
+    cluster = shop.cluster
+    cluster.run(2 * RARELY_MS)
+    for id in ("n1", "n2"):
+        shop.machine(id).total += 1
+    changed_index = cluster.node("n1").log.last_index
+    for _ in range(30):
+        shop.call("tip", 10)
+    cluster.run(1000)
+    assert all(cluster.node(id).log.base_index > changed_index for id in ALL)
+    assert totals(shop) == [91, 91, 90]
+
+
+def test_snapshots_that_have_saved_the_change_do_not_vouch_for_it():
+    with new_shop(**OFTEN_SAVED) as shop:
+        corrupt_and_save(shop)
+        shop.cluster.run(2 * RARELY_MS)
+
+        assert totals(shop) == [90] * 3
+
+
+def test_audit_whose_reports_are_lost_is_repeated_from_the_same_snapshot():
+    with new_shop(**OFTEN_SAVED) as shop:
+        corrupt_and_save(shop)
+        lost = shop.cluster.drop(ChecksumReport, matches=lambda report: report.kind == AUDIT)
+        shop.cluster.run(3 * RARELY_MS)
+        assert totals(shop) == [91, 91, 90]
+
+        shop.cluster.release(lost)
+        shop.cluster.run(2 * RARELY_MS)
+
+        assert totals(shop) == [90] * 3
+
+
+def test_majority_decides_if_the_log_since_the_last_comparison_was_too_long_to_keep(monkeypatch):
+    monkeypatch.setattr(audit, "MAX_KEPT_BYTES", 1000)
+    with new_shop(**OFTEN_SAVED) as shop:
+        corrupt_and_save(shop)
+        shop.cluster.run(2 * RARELY_MS)
+
+        assert totals(shop) == [91] * 3
+
+
+def test_nothing_is_overwritten_if_no_replica_has_the_state_that_the_log_explains(shop):
+    corrupt(shop, "tip", n1=1, n2=1, n3=2)
+
+    assert totals(shop) == [271, 271, 272]
+    assert ["diverged" in shop.why_not_ready(id) for id in ALL] == [False, False, True]
+
+
+def test_outvoted_replica_stops_rather_than_discard_the_state_that_explains_its_results(shop):
+    corrupt(shop, "pay", n1=1)
+
     assert shop.stopped == ["n1"]
 
-    shop.cluster.restart("n1")
-    shop.cluster.run(5000)
 
-    assert shop.stopped == ["n1", "n1"]
-    assert shop.machine("n1").total == 270
+def test_state_that_explains_the_acknowledged_results_is_not_overwritten_below_level_8():
+    with new_shop(compare_ms=2000, feature_level=7) as shop:
+        corrupt(shop, "pay", n2=1, n3=1)
+        assert shop.stopped == ["n1"]
+
+        shop.cluster.restart("n1")
+        shop.cluster.run(5000)
+
+        assert shop.stopped == ["n1", "n1"]
+        assert shop.machine("n1").total == 270
 
 
 def test_nothing_is_overwritten_without_a_majority(shop):

@@ -15,7 +15,7 @@ import msgpack
 from quorate.actors.log import logger
 from quorate.actors.runtime.slices import pause
 from quorate.raft.errors import StateDiffers
-from quorate.raft.members.checksum_comparison import LAYOUT_BYTES, RESULTS, STATE
+from quorate.raft.members.checksum_comparison import AUDIT, LAYOUT_BYTES, RESULTS, STATE
 
 from ..answers import comparable
 from ..packing import pack, unpack
@@ -52,6 +52,7 @@ class Checksums:
         tables: the index and table of the last comparison, by kind.
         unreported: the kinds whose table the leader has not been sent.
         disputes: for each kind on which no majority agrees, how this replica differs from the leader's, or "".
+        audited: the index and table of the comparison that an `Audit` is to check, until a majority agrees.
         answered_index: the last entry whose result this replica has given to a caller.
         is_outvoted: whether a majority has contradicted results that callers got from this replica.
         heal: called with the index and a description of a difference; see `Healing.begin`.
@@ -78,6 +79,7 @@ class Checksums:
         self.tables: dict[int, tuple[int, bytes]] = {}
         self.unreported: list[int] = []
         self.disputes: dict[int, str] = {}
+        self.audited: tuple[int, bytes] | None = None
         self._machine = machine
         # The arguments of a `judge` call that came before this replica's own table was complete.
         self._verdict: tuple[int, int, bool, bytes] | None = None
@@ -90,6 +92,7 @@ class Checksums:
         """Continue from a snapshot."""
         results, disputes = saved or ({}, ())
         self.results, self.disputes, self.tables, self.unreported = dict(results), dict(disputes), {}, []
+        self.audited = None
 
     def check_results(self, index: int) -> None:
         """Capture the results so far, for a comparison."""
@@ -119,6 +122,10 @@ class Checksums:
         if self._verdict is not None:
             self.judge(*self._verdict)
 
+    def report_replay(self, index: int, table: bytes) -> None:
+        """Offer the table that an `Audit` has arrived at."""
+        self._publish(AUDIT, index, table)
+
     def _publish(self, kind: int, index: int, table: bytes) -> None:
         self.tables[kind] = index, table
         if kind not in self.unreported:
@@ -129,18 +136,31 @@ class Checksums:
 
         Return whether this starts a *dispute*: a difference that cannot be resolved, because no table has a majority.
 
+        A verdict of the kind `AUDIT` is about the states too, but no replica gives its state up for it. `has_majority`
+        then says that the leader has seen no difference; if it has seen one, this asks for an `Audit`.
+
         Raises:
             StateDiffers: this replica differs from the majority, and must stop.
         """
+        verdict = kind, index, has_majority, table
+        is_binding = kind != AUDIT
+        kind = kind if is_binding else STATE
         own_index, own = self.tables.get(kind, (0, b""))
         if kind == STATE:
-            self._verdict = (kind, index, has_majority, table) if own_index < index else None
+            self._verdict = verdict if own_index < index else None
+            if self.audited is not None and self.audited[0] == index:
+                own_index, own = self.audited  # there may have been later comparisons during the replay
+            if has_majority:
+                self.audited = None
+            elif not is_binding:
+                self.audited = (index, own) if own_index == index else self.audited
+                return False
         before = self.disputes.get(kind)
         where = difference(kind, own, table) if own_index == index else before or ""
         if kind == RESULTS and self._release.code:
             self._judge_results(has_majority, where if own_index == index else "")
             return False
-        if has_majority and where and own_index == index and self._release.is_certain:
+        if is_binding and has_majority and where and own_index == index and self._release.is_certain:
             # If callers got results from this replica that the majority contradicts, stop rather than heal. Healing
             # would discard the only state that matches those results.
             may_heal = self._release.code and not self.is_outvoted

@@ -38,6 +38,7 @@ from ..releases.entries import Switch, backwards
 from ..releases.evidence import MAX_KEPT, Evidence, Outcome
 from ..releases.healing import Healing
 from ..releases.rollout import Rollout
+from .audit import Audit
 from .migration import Migration
 from .second_replay import SecondReplay
 
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
     from quorate.raft.entries import Entry
     from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
     from quorate.raft.node import Node
+    from quorate.raft.snapshot import Snapshot
 
 FLUSH_MS = 50  # until a result that no caller waits for is written
 TRIAL_MS = 2000  # from a write until the next trial snapshot, which only checks that the state can be saved
@@ -135,13 +137,17 @@ class ReplayCheck(MachineWrapper):
         if SCHEMA in accepted and len(node.configuration.members) == 1:
             typed.schema.accepts_any = True
         self._stored_schemas = self._foresee_schemas()
+        self._expects_switch = typed.schema.expects_switch  # as at the start, where a spare replica begins too
         make_blank = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
         self.migration = Migration(node, sessions, partial(self._spare, make_blank))
         self._second: SecondReplay | None = None
         newest = node.snapshots.newest
+        self._make_initial = make_blank
+        if make_spare is None and newest is None:
+            initial = typed.initial_copy().__quorate__
+            self._make_initial = lambda: with_sessions(initial.initial_copy(), sessions.limits)
         if max(self._expected, default=0) > (0 if newest is None else newest.index):
-            make_spare = make_spare or partial(with_sessions, typed.initial_copy(), sessions.limits)
-            self._second = SecondReplay(partial(self._spare, make_spare))
+            self._second = SecondReplay(partial(self._spare, self._make_initial))
         self.is_replaying = True
         self.oversize = self._check_size()
         self.sessions.on_digest = self._note_digest
@@ -156,6 +162,11 @@ class ReplayCheck(MachineWrapper):
         self.rollout = Rollout(self._node, self, scheduler, *parts)
         self._checksums.heal = self.healing.begin
         return self.rollout
+
+    def new_audit(self, read_snapshot: Callable[[Snapshot], Iterable[bytes]]) -> Audit:
+        """Create the duty that checks this member's state against its log. Offline tools do not call this."""
+        make_spare = partial(self._spare, self._make_initial)
+        return Audit(self._node, self.sessions, make_spare, read_snapshot, self.work.slicer)
 
     def _foresee_schemas(self) -> list[Entry]:
         """Check the class against the noted schema, prepare it for those in the stored log, and return these."""
@@ -199,6 +210,7 @@ class ReplayCheck(MachineWrapper):
         spare = make()
         spare.skipped = self.sessions.skipped
         spare.follow_levels(self._level_at)
+        spare.typed.schema.expects_switch = self._expects_switch
         spare.typed.foresee(_payloads(self._stored_schemas))
         return spare
 
