@@ -301,8 +301,15 @@ class SchemaDiffers(FatalError):
 class ReplayDiffers(FatalError):
     """Entries in the log have another effect than before the restart, so the member does not start (contract T5)."""
 
-    def __init__(self, machine: str, index: int, what: str, *, has_code_changed: bool = True) -> None:
-        if has_code_changed:
+    def __init__(
+        self, machine: str, index: int, what: str, *, has_code_changed: bool = True, unsaveable: str = ""
+    ) -> None:
+        if has_code_changed and unsaveable:
+            super().__init__(
+                f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
+                f"release. It has left no snapshot, because {unsaveable}"
+            )
+        elif has_code_changed:
             super().__init__(
                 f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
                 f"release, {SAVE_FIRST}. Or set accept-changes to results, which may lose acknowledged writes"

@@ -176,7 +176,9 @@ class State:
 
     def _snapshot_failure(self) -> str | None:
         failure = self._actor.snapshot_failure
-        return None if failure is None else describe(failure, with_text=False)
+        if failure is None:
+            return None
+        return getattr(failure, "public_text", "") or describe(failure, with_text=False)
 
     def sessions(self) -> dict[str, int] | None:
         """Return the number of client sessions and its limit; None without a state machine."""

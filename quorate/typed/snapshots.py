@@ -43,6 +43,11 @@ LINKED = "@"  # replaces the field name if the field's value is shared; the name
 TABLE = "|"  # replaces the field name if the parts form a table; the name and `Table.saved` follow
 _END = pack([])
 
+_REPAIR_FIRST = (
+    "before you correct the command that stored the value, deploy a release that only widens the annotation, or only "
+    "adds a command that replaces the value: see Unsaveable state in docs/runbook.md"
+)
+
 
 class Continuation(bytes):
     """A chunk that continues the batch of the chunk before it."""
@@ -179,10 +184,15 @@ def _joined(batch: Iterable[bytes]) -> Iterator[bytes]:
 
 def wrong_state(machine: str, name: str, misfit: Misfit) -> WrongState:
     """Return the error for a field that cannot be saved."""
-    return WrongState(
-        f"{machine}: {misfit.describe(name)}, or snapshots cannot be restored; correct the annotation, or the "
-        "command that stored the value"
-    )
+    error = _UnsaveableField(f"{machine}: {misfit.describe(name)}, or snapshots cannot be restored; {_REPAIR_FIRST}")
+    error.public_text = f"the field {name} of {machine} holds a value that cannot be saved; {_REPAIR_FIRST}"
+    return error
+
+
+class _UnsaveableField(WrongState):
+    """Its `public_text` quotes nothing from the state, so a member's status may show it."""
+
+    public_text = ""
 
 
 class UnreadableField(PortableError, ValueError):

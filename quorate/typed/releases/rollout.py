@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from quorate.raft.node import Node
 
     from ..safety.migration import Migration
+    from ..safety.unsaveable import Unsaveable
     from .healing import Healing
 
 MIXED_WARNING_MS = 15 * 60_000
@@ -47,6 +48,7 @@ class Guard(Protocol):
     evidence: Evidence
     healing: Healing
     migration: Migration
+    unsaveable: Unsaveable
     work: SlicedWork
 
     @property
@@ -276,6 +278,7 @@ class Rollout:
                 self._diverged,
                 stall_ms=self._scheduler.stall_ms,
                 inherited=NO_PLAN if self._last_plan.target in (b"", self._release.code) else self._last_plan,
+                unsaveable=self._guard.unsaveable.problem,
             )
         return self._current_switching()
 

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.actors.errors import ReplayDiffers
@@ -69,6 +70,7 @@ class Switching:
         diverged: returns the members that have failed their last comparison.
         stall_ms: how long this member takes to capture its state.
         inherited: the last leader's plan, if it was in the middle of a switch.
+        unsaveable: see `Unsaveable.problem`.
 
     Attributes:
         fence: while there is one, the leader appends no commands.
@@ -84,6 +86,7 @@ class Switching:
         *,
         stall_ms: int,
         inherited: Plan,
+        unsaveable: str,
     ) -> None:
         self.leader = leader
         self.fence: Fence | None = None
@@ -93,6 +96,7 @@ class Switching:
         self._last_call_ms: int = LAST_CALL_HEARTBEATS * leader.node.config.heartbeat_interval_ms
         self._release = release
         self._machine = machine
+        self._replay_differs = partial(ReplayDiffers, machine, unsaveable=unsaveable)
         self._diverged = diverged
         self._reported_ms: dict[str, int] = {}
         self._departing: dict[str, int] = {}  # until when each replica counts as leaving, since it is to be removed
@@ -420,7 +424,7 @@ class Switching:
                 found += [each for each in differing if each.at_index > base_index]
             if not found or any(each.accepts_loss for each in states.values()):
                 return id
-        error = ReplayDiffers(self._machine, *found[0])
+        error = self._replay_differs(*found[0])
         if not other_replicas(self._node):
             raise error
         self._refusal = str(error)
@@ -431,7 +435,7 @@ class Switching:
         is_unsaveable = is_late and not any(each.can_save or each.is_saved for each in fenced.values())
         is_stuck = is_unsaveable and not takers
         contradiction = self._release.contradiction
-        self._refusal = str(ReplayDiffers(self._machine, *contradiction)) if is_stuck and contradiction else ""
+        self._refusal = str(self._replay_differs(*contradiction)) if is_stuck and contradiction else ""
         if not takers:
             candidates = self._candidates()
             if all(id in fenced and fenced[id].takes_over and fenced[id].objection for id in candidates):

@@ -23,6 +23,7 @@ A refused class has changed nothing, so the previous release still starts. Read 
     fingerprints.py    whether the code has changed; `referents.py` says what each object consists of
     replay_check.py    the notes, and the check of a replay
     second_replay.py   whether a result differs because its command returns the time, or because of an edit
+    unsaveable.py      why a replay was needed at all, if a value in the state lets no snapshot succeed
     migration.py       runs `migrate` on a copy, before a version takes effect; `replica_copy.py` makes the copy
     checksums.py       what the members compare, and how one judges itself
     audit.py           replays the log when states differ, because the majority's may be the wrong one

@@ -41,6 +41,7 @@ from ..releases.rollout import Rollout
 from .audit import Audit
 from .migration import Migration
 from .second_replay import SecondReplay
+from .unsaveable import Unsaveable
 
 if TYPE_CHECKING:
     from quorate.actors.ports import Notes, Wall
@@ -57,6 +58,7 @@ TRIAL_BYTES = 1 << 16  # the pause grows by `TRIAL_MS` for this much state, whic
 
 _CODE, _DIGEST, _RESULTS, _SCHEMA = b"c", b"d", b"o", b"s"
 _OUTVOTED = b"x"  # see `Checksums.is_outvoted`
+_UNSAVEABLE = b"u"
 _FRAME = struct.Struct("<II")  # size and CRC-32
 _RESULT = struct.Struct("<QQQ")  # index, term, checksum
 _ENTRY = struct.Struct("<QQ")  # index, term
@@ -124,6 +126,7 @@ class ReplayCheck(MachineWrapper):
         self._trial_bytes = self._tried_index = 0
         self._is_saveable = None if self._stored_index else True  # None until the first trial
         self._read()
+        self.unsaveable = Unsaveable(node, self._latest.get(_UNSAVEABLE, b""), partial(self._note, _UNSAVEABLE))
         self._release = typed.release
         self._checksums.is_outvoted = _OUTVOTED in self._latest
         self.evidence = Evidence(typed.release)
@@ -370,14 +373,30 @@ class ReplayCheck(MachineWrapper):
             return
         is_provisional = not self._release.is_certain or self._precedes_other_code()
         if is_provisional and self.rollout is not None and other_replicas(self._node):
+            is_first = not self._release.is_contradicted
             self._release.contradict(index, what)
+            if is_first and (why := self._why_no_transfer()):
+                logger.error("{}", why)
             return
         if not self.accepts_results:
             cause = self._release.contradiction or (index, what)
-            raise ReplayDiffers(self.typed.name, *cause, has_code_changed=self._has_code_changed)
+            raise self._replay_differs(*cause)
         if what not in self._contradicted:
             self._contradicted.add(what)
             logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self.typed.name)
+
+    def _replay_differs(self, index: int, what: str) -> ReplayDiffers:
+        unsaveable = self.unsaveable.problem
+        return ReplayDiffers(
+            self.typed.name, index, what, has_code_changed=self._has_code_changed, unsaveable=unsaveable
+        )
+
+    def _why_no_transfer(self) -> str:
+        """Return the refusal of a new release that waits for a state which no replica can save, or ""."""
+        release = self._release
+        if release.contradiction is None or release.was_ready or not self.unsaveable.problem:
+            return ""
+        return str(self._replay_differs(*release.contradiction))
 
     def _precedes_other_code(self) -> bool:
         """Whether the replay has yet to reach the first switch, which names other code than this class."""
@@ -443,8 +462,8 @@ class ReplayCheck(MachineWrapper):
 
     @property
     def refusal(self) -> str:
-        """See `Rollout.refusal`."""
-        return "" if self.rollout is None else self.rollout.refusal
+        """Why this member's release cannot get the state, or ""; see `Rollout.refusal`."""
+        return "" if self.rollout is None else self._why_no_transfer() or self.rollout.refusal
 
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""
@@ -583,6 +602,8 @@ class ReplayCheck(MachineWrapper):
             self._flush_ms = now + FLUSH_MS
         if self.is_replaying:
             return self._flush_ms
+        if self._scheduler.failure is not None:
+            self.unsaveable.record(self._scheduler.failure)
         newest = node.snapshots.newest
         if newest is not None and newest.index > self._covered:
             self._trim(newest.index)
@@ -640,6 +661,7 @@ class ReplayCheck(MachineWrapper):
             if self._is_saveable is not False:
                 logger.error("the state cannot be saved, so backups fail and the feature level cannot rise: {}", error)
             self._is_saveable = False
+            self.unsaveable.record(error)
         self._trial = self._trial_ms = None
         self._hold_level()
 
@@ -654,7 +676,7 @@ class ReplayCheck(MachineWrapper):
         if self._has_skipped:
             return f"the replay of {self.typed.name} has skipped a call that its class cannot run"
         if self._is_saveable is False:
-            return f"the state of {self.typed.name} cannot be saved"
+            return self.unsaveable.problem or f"the state of {self.typed.name} cannot be saved"
         return self.oversize
 
 
