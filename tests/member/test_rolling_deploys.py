@@ -115,10 +115,21 @@ def test_minority_that_differs_heals(deploy, logged):
     until(lambda: other.ready and other.local.balance() == 1, "has it healed")
 
 
-class Robbed(Till):
+class Robbed(Machine):
+    coins: list[int]
+
+    @command
+    def add(self, amount: int) -> int:
+        self.coins.append(amount)
+        return self.balance()
+
+    @query
+    def balance(self) -> int:
+        return sum(self.coins)
+
     @query
     def rob(self) -> None:
-        object.__setattr__(self, "total", 0)
+        list.__setitem__(self.coins, 0, 0)  # past the query's transaction
 
 
 @pytest.mark.contract("M16")
@@ -138,7 +149,7 @@ def test_majority_that_was_changed_outside_the_log_heals_although_it_has_saved_t
         leader.calls.add(0, timeout=T)
 
     until(lambda: all(member.ready and member.local.balance() == 100 for member in members), "have they healed")
-    assert has_logged(logged, "ERROR", "differs from a replay of its own log in the field total")
+    assert has_logged(logged, "ERROR", "differs from a replay of its own log in the field coins")
 
 
 @pytest.mark.contract("M16")

@@ -140,8 +140,8 @@ DEPLOYS = (
     in_core(
         "no verdict on a member that differs from the majority",
         "members/checksum_comparison",
-        "        if differing or (has_majority",
-        "        if (differing and not has_majority) or (has_majority",
+        "        if not (differing or (has_majority",
+        "        if not ((differing and not has_majority) or (has_majority",
         STORIES,
     ),
     Mutation(

@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate import CommandFailed
 from quorate.raft.features import FEATURE_LEVEL
 from tests.support.daemons import FAST, Daemon, free_ports, ready
 from tests.support.waiting import until
@@ -106,6 +107,9 @@ def test_corrected_release_is_refused_with_a_remedy_that_works(count, is_upgrade
             shop.repair(timeout=60)
     until(lambda: all(list(daemon.data.rglob("*.snap")) for daemon in shops.all), "do snapshots succeed")
     until(lambda: shops.have("snapshot_failure", None) and shops.have("feature_level", FEATURE_LEVEL))
+    if remedy is REPAIRING:
+        with shops.client(remedy) as shop, pytest.raises(CommandFailed):
+            shop.pay(100)
 
     shops.deploy(corrected(remedy))
     with shops.client(corrected(remedy)) as shop:

@@ -25,7 +25,7 @@ from .checksums import difference
 from .second_replay import discard, isolate
 
 if TYPE_CHECKING:
-    from quorate.raft.driver.ports import Slicer
+    from quorate.actors.supervision.runner import Slicer
     from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
     from quorate.raft.node import Node
     from quorate.raft.snapshot import Snapshot
