@@ -32,8 +32,8 @@ def paced_if_long(items: Iterable[Any]) -> Iterable[Any]:
     return chain.from_iterable(in_runs(items)) if type(items) is list and len(items) > _MAX_UNSLICED else items
 
 
-def _natural_type(items: Iterable[Any]) -> type | None:
-    """Return the type of all the items, if they have the same one and need no keys."""
+def _natural_type(items: Iterable[Any]) -> Any:
+    """Return the type of all the items, if they have the same one and need no keys; otherwise None."""
     types = set(map(type, items))
     return cls if len(types) == 1 and (cls := types.pop()) in _NATURAL else None
 
@@ -123,8 +123,7 @@ class SetIndex:
         """Return the block and the position in it where an item belongs."""
         blocks = self._blocks
         last = len(blocks) - 1
-        is_natural = type(item) is self._natural
-        if is_natural:
+        if type(item) is self._natural:
             number = bisect_left(blocks, item, 0, last, key=_last)
             return number, bisect_left(blocks[number], item)
         key = sort_key(item)
