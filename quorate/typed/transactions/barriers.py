@@ -19,6 +19,7 @@ from .sets import SORTED
 
 _FIELDS_SET = "__pydantic_fields_set__"
 
+_set = object.__setattr__
 _barriers: dict[type, _Barrier] = {}
 
 
@@ -33,13 +34,13 @@ def getter(names: Sequence[str]) -> Callable[[Any], tuple[Any, ...]]:
     return attrgetter(*names) if len(names) > 1 else lambda record: tuple([getattr(record, name) for name in names])
 
 
-def add_barrier(cls: type, fields: Sequence[str]) -> None:
-    """Give a record class its barrier, unless it has one."""
+def add_barrier(cls: type, fields: dict[str, frozenset[type]]) -> None:
+    """Give a record class its barrier, unless it has one. Each field maps to the types that need no check there."""
     barrier = _Barrier(cls, fields)
     if _barriers.setdefault(cls, barrier) is not barrier:
         return
-    for name in ("__setattr__", "__delattr__"):
-        type.__setattr__(cls, name, barrier.method(name))
+    type.__setattr__(cls, "__setattr__", barrier.setter())
+    type.__setattr__(cls, "__delattr__", barrier.deleter())
     for name, descriptor in barrier.exposing.items():
         set_on_type(cls, name, _Exposing(cls, descriptor))
 
@@ -57,12 +58,11 @@ class _Barrier:
         replaced: the class's own attributes that the barrier replaces; `ABSENT` for those that it inherits.
     """
 
-    def __init__(self, cls: type, fields: Sequence[str]) -> None:
+    def __init__(self, cls: type, fields: dict[str, frozenset[type]]) -> None:
         self.cls = cls
         self.exposing: dict[str, Any] = {}
-        self._fields = tuple(fields)
-        self._names = frozenset(fields)
-        self._values = getter(fields)
+        self._fields = fields
+        self._values = getter(list(fields))
         self._is_model = hasattr(cls, _FIELDS_SET)
         if cls.__dictoffset__:
             self._dict = _inherited(cls, "__dict__")
@@ -71,27 +71,59 @@ class _Barrier:
             self.exposing["model_fields_set"] = _inherited(cls, "model_fields_set")
         self.replaced = {name: vars(cls).get(name, ABSENT) for name in ("__setattr__", "__delattr__", *self.exposing)}
 
-    def method(self, name: str) -> Callable[..., None]:
-        """Return a replacement for `__setattr__` or `__delattr__`."""
+    def setter(self) -> Callable[[Any, str, Any], None]:
+        """Return a replacement for `__setattr__`."""
         cls: Any = self.cls
-        original, is_inherited = getattr(cls, name), name not in vars(cls)
-        names = self._names if name == "__setattr__" and not self._is_model else ()  # these need no whole copy
+        original = cls.__setattr__
+        for_subclass = self._for_subclass("__setattr__")
+        names = () if self._is_model else frozenset(self._fields)  # these need no whole copy
+        fitting = self._fields if _inherited(cls, "__setattr__") is _set else {}  # another method may change more
 
-        def change(record: Any, attribute: str, /, *value: Any) -> None:
-            if type(record) is not cls:  # a subclass may inherit the method from another base
-                (getattr(super(cls, record), name) if is_inherited else original.__get__(record))(attribute, *value)
+        def set_attribute(record: Any, attribute: str, value: Any, /) -> None:
+            if type(record) is not cls:
+                for_subclass(record)(attribute, value)
                 return
             journal = journals.current.get()  # cloudpickle copies this function, and cannot copy the variable
             if journal is not None:
-                if id(record) not in journal.records or attribute not in names:
-                    _save(journal, record, attribute not in names)
-                if value and type(value[0]) in SORTED:
-                    item = value[0]
-                    del value  # its reference would count as an alias
-                    value = (sorted_if_new(item),)
-            original(record, attribute, *value)
+                if attribute not in names:
+                    _save(journal, record, is_whole=True)
+                elif id(record) in journal.records:
+                    pass  # it is new, or all its fields have been saved
+                elif _is_blank(record):
+                    journal.records[id(record)] = record, None
+                elif type(value) in fitting.get(attribute, ()) and hasattr(record, attribute):
+                    journal.log((_set, record, attribute, getattr(record, attribute)))  # the commit need not look
+                else:
+                    _save(journal, record, is_whole=False)
+                if type(value) in SORTED:
+                    value = sorted_if_new(value)
+            original(record, attribute, value)
 
-        return change
+        return set_attribute
+
+    def deleter(self) -> Callable[[Any, str], None]:
+        """Return a replacement for `__delattr__`."""
+        cls: Any = self.cls
+        original = cls.__delattr__
+        for_subclass = self._for_subclass("__delattr__")
+
+        def delete_attribute(record: Any, attribute: str, /) -> None:
+            if type(record) is not cls:
+                for_subclass(record)(attribute)
+                return
+            if (journal := journals.current.get()) is not None:
+                _save(journal, record, is_whole=True)
+            original(record, attribute)
+
+        return delete_attribute
+
+    def _for_subclass(self, name: str) -> Callable[[Any], Any]:
+        """Return a function that binds the method which a subclass would have used. It may be another base's."""
+        cls: Any = self.cls
+        if name in vars(cls):
+            original = getattr(cls, name)
+            return lambda record: original.__get__(record)
+        return lambda record: getattr(super(cls, record), name)
 
     def save(self, journal: Journal, record: Any, is_whole: bool) -> None:
         """Log how to restore a record's fields. `is_whole` also covers which attributes it has."""
@@ -108,7 +140,7 @@ class _Barrier:
 
     def _values_unless_new(self, record: Any) -> tuple[Any, ...] | None:
         """Return None for a record that is being constructed. It may be kept outside the state, as in a cache."""
-        if self._fields and len(gc.get_referents(record)) < 2:  # only its class; `vars` would allocate a dict
+        if self._fields and _is_blank(record):
             return None
         try:
             return self._values(record)
@@ -117,16 +149,21 @@ class _Barrier:
 
     def _put_back_fields(self, record: Any, values: tuple[Any, ...]) -> None:
         if type(record) is not self.cls:
-            object.__setattr__(record, "__class__", self.cls)
+            _set(record, "__class__", self.cls)
         for name, value in zip(self._fields, values, strict=True):
-            object.__setattr__(record, name, value)
+            _set(record, name, value)
 
     def _put_back_attributes(self, record: Any, attributes: dict[str, Any], given: set[str] | None) -> None:
         present = self._dict.__get__(record)
         present.clear()
         present.update(attributes)
         if given is not None:
-            object.__setattr__(record, _FIELDS_SET, given)
+            _set(record, _FIELDS_SET, given)
+
+
+def _is_blank(record: Any) -> bool:
+    """Whether a record refers only to its class. Asking `vars` would allocate a dict."""
+    return len(gc.get_referents(record)) < 2
 
 
 def _inherited(cls: type, name: str) -> Any:

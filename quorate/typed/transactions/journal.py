@@ -52,8 +52,8 @@ class Journal:
         if steps:
             Journal.rollbacks += 1
         while steps:
-            undo, *arguments = steps[-1]
-            undo(*arguments)
+            step = steps[-1]
+            step[0](*step[1:])
             steps.pop()
 
 

@@ -237,7 +237,7 @@ class Transactions:
         self._rules = Rules()
         for cls, kind in specification.records.items():
             if not isinstance(kind, Tuples):
-                add_barrier(cls, [field.attribute for field in kind.fields])
+                add_barrier(cls, {field.attribute: self._rules.of(field.kind).types for field in kind.fields})
 
     def __deepcopy__(self, memo: dict[int, Any]) -> Transactions:
         """Serve the copy of a machine, whose containers are plain."""
