@@ -79,7 +79,7 @@ ASCENDING = [
 
 
 class Recorded(SortedSet):
-    """Keeps a second copy of its items, by the two primitives alone."""
+    """Keeps a second copy of its items, by the three primitives alone."""
 
     __slots__ = ("mirror",)
 
@@ -92,6 +92,10 @@ class Recorded(SortedSet):
         stored = super()._delete(item)
         assert self.mirror.pop(item) is stored
         return stored
+
+    def clear(self):
+        self.mirror.clear()
+        super().clear()
 
 
 @pytest.fixture(autouse=True)

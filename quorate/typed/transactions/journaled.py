@@ -11,6 +11,7 @@ from .sets import SortedFrozenSet, SortedSet
 
 if TYPE_CHECKING:
     from .rules import ContainerRule
+    from .set_index import SetIndex
 
 
 class Journaled:
@@ -85,6 +86,17 @@ class JournaledSet(Journaled, SortedSet):
         journal.log((JournaledSet.update, self, held))
         held.append(super()._delete(item))
         return held[0]
+
+    def clear(self) -> None:
+        journal = current.get()
+        if journal is not None and self:
+            journal.log((JournaledSet._refill, self, set(self), self._index))
+        super().clear()
+
+    def _refill(self, items: set[Any], index: SetIndex | None) -> None:
+        set.update(self, items)
+        self._changes += 1
+        self._index = index
 
 
 def unchecked_keys(journal: Journal, container: Any) -> dict[Any, Any]:

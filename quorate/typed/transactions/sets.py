@@ -67,7 +67,7 @@ def _ascending(items: SortedSet | SortedFrozenSet) -> Iterator[Any]:
 class SortedSet(set[Any]):
     """A set that iterates in ascending order, and pops its least item.
 
-    After construction, every change goes through `_insert` and `_delete`, which a subclass may override.
+    After construction, every change goes through `_insert`, `_delete` or `clear`, which a subclass may override.
     """
 
     __slots__ = ("_changes", "_index")
@@ -146,8 +146,10 @@ class SortedSet(set[Any]):
         return self._delete(next(_ascending(self)))
 
     def clear(self) -> None:
-        for item in list(_ascending(self)):
-            self._delete(item)
+        if self:
+            set.clear(self)
+            self._changes += 1
+            self._index = None
 
     def update(self, *others: Iterable[Any]) -> None:
         for other in others:
