@@ -409,7 +409,7 @@ class Models(Record):
 
     def take_inline(self, value: Any, encoding: Encoding, /) -> Any:
         """Capture the field values, and the names of the fields that were set explicitly."""
-        return super().take_inline(value, encoding), frozenset(value.model_fields_set)
+        return super().take_inline(value, encoding), frozenset(value.__pydantic_fields_set__)
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
         return each(self.take, values, encoding)
