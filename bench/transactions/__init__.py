@@ -1,0 +1,1 @@
+"""Measures what transactions cost, compared with a checkout that has none."""
