@@ -11,14 +11,14 @@ COMPANION_SHARE = 0.1  # of the runs that may have a companion
 
 # The workloads that lead a run, and the companions that its seed may add. The seeds take the rows in rotation.
 MIXES = (
-    ("workers calls jobs leases", f"{PROGRAMS} deploys lives"),
+    ("workers rentals calls jobs leases", f"{PROGRAMS} deploys lives"),
     ("releases", ""),  # only alone does it have witnesses, learners and calm rollouts
     ("workers schedules", f"{PROGRAMS} deploys lives"),
     ("lives", ""),  # only alone may it form several clusters
     ("workers queues", f"{PROGRAMS} releases"),
     ("visitors calls jobs leases", PROGRAMS),
     ("workers releases", PROGRAMS),
-    ("workers guests increments", f"{PROGRAMS} deploys lives"),
+    ("workers rentals guests increments", f"{PROGRAMS} deploys lives"),
     ("replicas", "calls guests"),
     ("deploys", ""),  # only alone does it upgrade Quorate, and diverge
     ("workers calls schedules", f"{PROGRAMS} releases"),
@@ -26,7 +26,7 @@ MIXES = (
     ("workers deploys lives", PROGRAMS),
     ("workers apps increments", ""),
     ("releases", PROGRAMS),
-    ("workers apps", ""),
+    ("workers rentals apps", ""),
 )
 
 

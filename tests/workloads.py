@@ -19,6 +19,7 @@ from tests.workers.apps import Apps
 from tests.workers.guests import Guests
 from tests.workers.programs import Calls, Increments, Jobs, Leases
 from tests.workers.queues import Queues
+from tests.workers.rentals import Rentals
 from tests.workers.schedules import Schedules
 from tests.workers.visitors import Visitors
 from tests.workers.workers import Untyped, Workers
@@ -41,6 +42,7 @@ WORKLOADS = {
         Releases,
         Lives,
         Replicas,
+        Rentals,
     )
 }
 

@@ -267,8 +267,8 @@ class Cluster:
     def _turn_ended(self, host: Host) -> None:
         """Run the checks on the host, and add its state and the current time to the digest."""
         try:
-            if host.machine.captures.violation is not None:
-                raise host.machine.captures.violation
+            if violation := host.machine.violation or host.machine.captures.violation:
+                raise violation
             self.checker.turn_ended(host)
             self.levels.turn_ended(host)
             self._removals.turn_ended(host)

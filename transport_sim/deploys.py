@@ -8,6 +8,7 @@ from typing import Any
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.storage.policy import NEVER
 from quorate.raft.errors import MachineDiffers
+from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.members.checksum_comparison import CHECK_MS, ChecksumReport
 from quorate.transport_sim.faults.fault_profile import FaultProfile
@@ -22,6 +23,7 @@ from quorate.transport_sim.workloads.bank import (
     edited,
     has_used_addition,
 )
+from quorate.transport_sim.workloads.vault_model import CheckedVault
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.cluster_setting import Setting
@@ -34,8 +36,10 @@ from .recovery import ANSWER_TIMEOUTS, Recovery
 
 SHARE = 0.22  # of the runs with another focus that can have a typed machine; about a fifth of all runs have one
 RELEASES = (First, Extended, Migrated, Trimmed)
-SCHEMA_BYTES = 2_000  # an entry and a disk's reserve must be able to hold a schema
-SCHEMA_SEGMENT_BYTES = 8_192  # likewise: about a sixth of a segment is guaranteed to one entry
+SCHEMA_BYTES = 4_000  # an entry and a disk's reserve must be able to hold a schema
+SCHEMA_SEGMENT_BYTES = 24_576  # likewise: about a sixth of a segment is guaranteed to one entry
+OUTDATED_SHARE = 0.4  # of these runs, in which hosts begin with the previous release of Quorate
+UPGRADE_SHARE = 0.6  # of the deploys on such a host, which also bring the current one
 WARM_SHARE = 0.85
 MAX_WARM_UP_US = 4_000_000
 DETECTION_CHECKS = 10  # allows for an election
@@ -49,9 +53,11 @@ def draw_typed(rng: RandomSource, setting: Setting, profile: FaultProfile) -> Se
     is_drawn = profile.pace_us and not (profile.lasting or profile.usurper) and rng.happens(SHARE)
     if setting.boards or setting.programs or setting.policy is NEVER or not (is_drawn or "deploys" in profile.focus):
         return setting
+    levels = {id: rng.pick((MIN_LEVEL, MIN_LEVEL, FEATURE_LEVEL)) for id in setting.ids}
     return replace(
         setting,
-        application=Application(RELEASES[:-1]),
+        application=Application(RELEASES[:-1], model=CheckedVault, min_level=MIN_LEVEL),
+        programs=levels if rng.happens(OUTDATED_SHARE) else {},
         config=setting.config.replaced(max_entry_bytes=max(setting.config.max_entry_bytes, SCHEMA_BYTES)),
         reserve_bytes=max(setting.reserve_bytes, SCHEMA_BYTES),
         min_segment_bytes=SCHEMA_SEGMENT_BYTES,
@@ -188,8 +194,9 @@ class Deploys:
         return Migrated if is_early else release
 
     def _install(self, host: Host) -> None:
-        self._cluster.programs.put_back(host.id)
-        self._cluster.programs.upgrade_machine(host.id, self._release)
+        if self._rng.happens(UPGRADE_SHARE):
+            host.upgrade()
+        self._cluster.programs.install_machine(host.id, self._release)
         host.release = Trimmed if host.may_upgrade and self._release_for(host) is Trimmed else None
 
     def _start_mistake(self, host: Host, max_us: int) -> None:

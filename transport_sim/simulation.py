@@ -40,7 +40,7 @@ from quorate.transport_sim.faults.targeted_faults import TargetedFaults
 from quorate.transport_sim.faults.tracker import Tracker
 from quorate.transport_sim.faults.turnover import Turnover
 from quorate.transport_sim.traces.recording import SIMULATOR_VERSION, TRACE_VERSION, Line
-from quorate.transport_sim.workloads import bank, lock_users, mirroring, pipelining
+from quorate.transport_sim.workloads import bank, lock_users, mirroring, pipelining, vault
 from quorate.transport_sim.workloads.hostile_client import HostileClient, Readings
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.workloads.processes import ClientProcess, Process, start_processes
@@ -251,7 +251,9 @@ class Simulation:
         if self.workload is not None and root.fork("mirror").happens(mirroring.SHARE):
             self.real_clients.append(mirroring.MirrorClient(cluster, oracle))
         shared: dict[Any, Any] = {}
-        self.processes = start_processes([bank.teller] if is_typed else user_test.clients, cluster, shared)
+        self.processes = start_processes(
+            [bank.teller, vault.renter] if is_typed else user_test.clients, cluster, shared
+        )
         if self.workload is not None:
             self.processes += start_processes(self.workload.clients, cluster, {}, application.has_side_store)
         pause_us = rng.pick(pauses_us)

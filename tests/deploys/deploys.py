@@ -2,17 +2,20 @@
 
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from io import StringIO
 from math import inf
 
 from quorate import MemberFailed, NeedsVersion, QuorateError, UnknownCommand
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import ProposalRefused, StateDiffers
 from quorate.raft.features import MIN_LEVEL
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.state_digest import EVERY_MS
 from quorate.transport_sim.workloads.ledger import Ledger
+from quorate.transport_sim.workloads.vault import Vault, draw_call
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
@@ -36,6 +39,11 @@ ROLLS = {
     "the state": "self.rung += int(HOST.getvalue()); return 0",
     "both": "self.rung += int(HOST.getvalue()); return self.rung",
 }
+
+
+async def _read(worker, request):
+    with suppress(QuorateError):
+        await worker.process.core.read(request, Deadline(10), LINEARIZABLE)
 
 
 class Deploys(Workload):
@@ -145,7 +153,20 @@ class Deploys(Workload):
 
     def _work(self):
         for _ in range(self.rng.between(1, 6)):
+            self._use_vault()
             self._call()
+
+    def _use_vault(self):
+        """Make a call that may fail halfway, and wait for neither it nor its alarm. `CheckedVault` checks both."""
+        name, arguments = draw_call(self.rng)
+        declared = Vault._typed.calls[name]
+        request = declared.encode(arguments, {})
+        if declared.mark.is_command:
+            if self.leader() is not None:
+                self._propose(self.ledger.new_command(request))
+        elif workers := [each for each in self.service.workers if each.is_open]:
+            worker = self.rng.pick(workers)
+            worker.loop.spawn(partial(_read, worker, request))
 
     def _call(self, waits=True):
         """Make a random call with the class of any member, as the client does."""

@@ -12,7 +12,8 @@ TEMPLATE = """
 from dataclasses import dataclass
 from enum import Enum
 from typing import Annotated
-from quorate import Machine, Was, command
+from quorate import Was, command
+from quorate.transport_sim.workloads.vault import Vault
 
 Colour = Enum("Colour", {colours!r})
 
@@ -20,7 +21,7 @@ Colour = Enum("Colour", {colours!r})
 class {row}:
 {columns}
 
-class Ledger(Machine, drops={drops!r}):
+class Ledger(Vault, drops={drops!r}):
     version, oldest = {version}, {oldest}
     rows: list[{row}]
     colours: list[Colour]
@@ -49,6 +50,13 @@ class Ledger(Machine, drops={drops!r}):
     @command
     def roll(self) -> int:
         {roll}
+
+    def _overreach(self):
+        self.rung += 1
+        self.colours.reverse()
+        for row in self.rows[-2:]:
+            row.{first_column} += 1
+        del self.rows[:1]
 {commands}
 """
 

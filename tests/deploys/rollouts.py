@@ -22,10 +22,12 @@ from tests.deploys.signals import Signals
 from tests.deploys.troubles import Troubles
 from tests.service.worker import STOP_TIMEOUT_MS
 from tests.service.workload import Step, Workload
+from tests.workers.rentals import call_vault
 
 STOPS = (CLEAN, KILLED, POWER_LOSS, RELOADED)
 MIXES = (("pay", "tip", "remind", "audit"), ("pay", "tip", "remind"), ("tip", "remind"), ("pay",), ("tip",))
 CALL_S = 10
+VAULT_SHARE = 0.3  # of the calls
 TAKEOVER_TIMEOUTS = 60  # for which a leader may keep a code that it had to put in force itself
 THINK_US = 200_000  # between two calls, in the whole service
 
@@ -127,7 +129,9 @@ class Releases(Workload):
         rng = self._load_rng
         workers = [each for each in self._callers if each.is_open and self._pending.count(each) < 2]
         for worker in rng.shuffle(workers)[: rng.pick((1, 1, 2))]:
-            if rng.happens(0.35):
+            if rng.happens(VAULT_SHARE):
+                call = partial(call_vault, worker, self._ledger)
+            elif rng.happens(0.35):
                 call = partial(self._read, worker, rng.pick(self._releases[worker.release].queries))
             else:
                 call = partial(self._write, worker, rng.pick(self._methods))

@@ -7,14 +7,15 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 SOURCE = """
-from quorate import Machine, command, query
+from quorate import command, query
+from quorate.transport_sim.workloads.vault import Vault
 
 FEE = {pay}
 
 def bonus(number):
     return number * {ring}
 
-class Shop(Machine):
+class Shop(Vault):
     trail: list[tuple[str, int, int, int]]
     paid: int
     junk: int
@@ -41,6 +42,10 @@ class Shop(Machine):
     def audit(self, number: int) -> int:
         self._record("audit", number, 0)
         return sum(each[2] for each in self.trail)
+
+    def _overreach(self):
+        self.paid += 1
+        self.trail[-1:] = [("void", 0, 0, 0)]
 
     def _record(self, method, number, value):
         self.trail.append((method, number, value, self.now_ms))

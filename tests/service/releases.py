@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.raft.machines.side_store import new_store
+from quorate.transport_sim.workloads.vault_model import CheckedVault
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.machine import Machine, Query, RecordingStore, SnapshotMachine
@@ -20,7 +21,7 @@ class Releases(Application):
     """
 
     def __init__(self, first: type[Any] | None) -> None:
-        super().__init__(first)
+        super().__init__(first, model=CheckedVault)
         self.follows_levels = True
         self.model = SnapshotMachine()
         self.answers: dict[int, tuple[bytes, int | Answer]] = {}

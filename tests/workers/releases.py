@@ -1,9 +1,10 @@
 """The releases of a typed machine that the workers reload, and those that their members must refuse."""
 
-from quorate import Machine, command, query
+from quorate import command, query
+from quorate.transport_sim.workloads.vault import Vault
 
 
-class First(Machine):
+class First(Vault):
     name = "Tally"
     count: int
 
@@ -14,7 +15,14 @@ class First(Machine):
 
     @query
     def share(self, parts: int) -> int:
-        return self.count // parts
+        count = self.count
+        if self.is_careless:
+            self.count = 0
+            self.customers.clear()
+        return count // parts
+
+    def _overreach(self):
+        self.add()
 
 
 class Second(First):
@@ -57,7 +65,7 @@ class Migrating(Extended):
     version = 2
 
 
-class Retyped(Machine):
+class Retyped(Vault):
     """T4 refuses it wherever there is a schema."""
 
     name = "Tally"

@@ -17,6 +17,7 @@ from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.chunks import chunks_of
 
 APPLY = "apply"
+USE_LEVEL = "__quorate__.use_level"
 RESTART = "restart"  # in place of a method; its argument is a `Restart`
 Step = tuple[str, Any]  # a method of the machine, and its argument
 Request = tuple[str, tuple[Any, ...]]  # a method of `Replayer`, and its arguments
@@ -150,9 +151,10 @@ class Journal:
         return restart._replace(calls=[*restart.calls, *self.steps[last + 1 : end]])
 
     def calls_after(self, position: int) -> list[Step]:
-        """Return the calls that lead from a position to the present; all of them for 0."""
+        """Return the calls that lead from a position to the present, beginning with its level; all of them for 0."""
         begin = bisect_right(self._positions, position) if position else 0
-        return [step for step in self.steps[begin:] if step[0] != RESTART]
+        levels = [step for step in self.steps[:begin] if step[0] == USE_LEVEL]
+        return levels[-1:] + [step for step in self.steps[begin:] if step[0] != RESTART]
 
     def probes(self, states: Mapping[int, bytes]) -> dict[int, bytes]:
         """Return the snapshot digests keyed by journal index instead of by state machine position."""

@@ -12,10 +12,10 @@ from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.typed import MAX_SKEW_MS, START_MS
 from quorate.typed.declarations import Since, Was, command
 from quorate.typed.errors import NeedsVersion, UnknownCommand
-from quorate.typed.machine import Machine
 from quorate.typed.safety.schema import FIELDS
 
 from .requests import SimClient
+from .vault import Vault
 
 CLEARING_MS = 300
 TILLS = 3
@@ -45,7 +45,7 @@ class Till:
     payments: int = 0
 
 
-class _Bank(Machine):
+class _Bank(Vault):
     name = "Bank"
     payments: int
     points: int
@@ -82,6 +82,9 @@ class First(_Bank):
         self.last = Payment(n)
         return self.receipt(self.total)
 
+    def _overreach(self) -> None:
+        self.add(1)
+
 
 class _Renamed(_Bank):
     last: DatedPayment | None = None
@@ -95,6 +98,9 @@ class _Renamed(_Bank):
 
     def credit(self, amount: int) -> int:
         raise NotImplementedError
+
+    def _overreach(self) -> None:
+        self.deposit(1)
 
     def reward(self) -> int:
         return 1 + self.payments % 2  # an edit without a version, which no result shows

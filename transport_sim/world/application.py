@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from quorate.actors.machine import is_store, make_machine
+from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.machine_version import MachineVersion
 from quorate.raft.machines.session_commands import STORE_KINDS, decode
@@ -18,6 +19,7 @@ from .machine import Machine, RecordingStore, SnapshotMachine, sender_and_payloa
 from .programs import MACHINES
 from .reference import KnownReleases, ReferenceMachine
 from .stopwatch import Stopwatch
+from .typed import Model
 
 _MODEL = "an undisturbed replica"
 """Name of the reference replica, which applies each command as soon as it is committed and suffers no faults."""
@@ -33,6 +35,8 @@ class Application:
         at_end: like `invariant`, but called for every member once all faults are healed and all logs are equal.
         of_users: whether a user wrote the machine or the clients.
         sets_up: whether leaders propose the machine's setup commands, if their release has that feature.
+        model: predicts the calls of a typed machine.
+        min_level: the feature level that a typed machine gets while the cluster's is lower.
 
     Raises:
         InvalidConfig: `make` does not return a state machine.
@@ -44,7 +48,7 @@ class Application:
         has_side_store: whether the key-value store runs beside the machine.
         make_store: creates that store.
         journal: optionally records the calls to the reference replica.
-        follows_levels: whether a typed machine follows the cluster's feature level, rather than using the newest.
+        follows_levels: whether a typed machine follows the cluster's feature level even below `min_level`.
         reference: the reference replica, if the machine is typed.
     """
 
@@ -55,7 +59,11 @@ class Application:
         at_end: Callable[[Any], object] | None = None,
         of_users: bool = False,
         sets_up: bool = False,
+        model: Model | None = None,
+        min_level: int = FEATURE_LEVEL,
     ) -> None:
+        self._model = model
+        self._min_level = min_level
         self.of_users = of_users
         self.sets_up = sets_up
         self.stopwatch = Stopwatch()
@@ -79,7 +87,7 @@ class Application:
 
     def fresh_copy(self) -> Application:
         """Return a copy of the application for another cluster. Replicas are not compared across clusters."""
-        return Application(self._makes or None)
+        return Application(self._makes or None, model=self._model, min_level=self._min_level)
 
     def stop_comparing(self) -> None:
         """Allow replicas to diverge from now on, because they may apply different logs."""
@@ -145,6 +153,9 @@ class Application:
         sender, command = found
         return sender, f"store {shortened(repr(command))}" if proposal[:1] in STORE_KINDS else self.text_of(command)
 
+    def _level_for(self, level: int) -> int:
+        return level if self.follows_levels else max(level, self._min_level)
+
     def _can(self, method: str) -> bool:
         return Capabilities(self.example).method(method) is not None
 
@@ -178,7 +189,8 @@ class Application:
         if self.has_side_store:
             machine.side = RecordingStore(machine, self.make_store())
         if can.typed is not None and isinstance(machine, SnapshotMachine):
-            machine.use_hooks(lambda: self.follows_levels)
+            machine.use_hooks(self._level_for)
+            machine.model = self._model
             if is_reference and self.waits_for_schema and machine.typed is not None:
                 # For the journal: a later class that replays the whole log finds this schema in it.
                 machine.typed.change("assume", inner._typed.extraction.schema.plain())

@@ -25,7 +25,7 @@ from .captures import Captures, at_once, in_runs_of
 from .checker_state import InvariantError
 from .command_text import text_of
 from .stopwatch import APPLY, COMPARISON, SNAPSHOT, TIME, Stopwatch
-from .typed import TypedHooks
+from .typed import Model, TypedHooks
 
 _MARK = b"@"
 _LENGTH_BYTES = 8
@@ -82,8 +82,10 @@ class Machine:
         is_restoring: whether a restore is in progress; using the machine is then an error.
         in_force: the active version; 0 for an unversioned machine.
         typed: the hooks of a typed machine, else None.
+        model: predicts the calls of a typed machine, if it is the simulator's own.
         has_first_code: whether it has the class that applies the entries before the first switch of code.
         gave_provisional: whether its last snapshot was of a provisional state.
+        violation: the last one in a query. The node passes it to the caller, and continues.
         side: the store beside `inner`; None if `inner` is the store, or there is no inner machine.
     """
 
@@ -101,9 +103,11 @@ class Machine:
         self.is_restoring = False
         self.in_force = 0
         self.typed: TypedHooks | None = None
+        self.model: Model | None = None
         self.captures = Captures(owner)
         self.has_first_code = True
         self.gave_provisional = False
+        self.violation: InvariantError | None = None
         self.side: RecordingStore | None = None
         self._versions: MachineVersions | None = None
         self._has_setup = False
@@ -169,6 +173,11 @@ class Machine:
         """The step count of the state machine under test; replicas at the same count must have the same state."""
         return len(self.commands) + self._moments + self.in_force * OF_VERSION
 
+    @property
+    def _checked(self) -> Any:
+        """The machine under test, behind its model if it has one."""
+        return self.inner if self.model is None or self.typed is None else self.model(self.inner, self.typed.level)
+
     def _pass_time(self, now_ms: int) -> None:
         self.check_is_whole("gets the time")
         self._moments += 1
@@ -177,12 +186,14 @@ class Machine:
             self.is_changed = True
         failures = 0 if self.typed is None else self.typed.failures
         try:
-            self._measure(TIME, self.inner.pass_time, now_ms)
+            predicted = self._measure(TIME, self._checked.pass_time, now_ms)
         except Exception as error:
             raise self._raised(
                 error, f"raises {format_error(error)} when log time advances, on every member"
             ) from error
         self._check_is_isolated()
+        if self.model is not None:
+            failures += predicted
         # No client would ever see this exception.
         if self.typed is not None and self.typed.failures > failures and not self.is_provisional:
             raise self._broken(f"raises {self.typed.inner.last_failure} when log time advances, on every member")
@@ -201,7 +212,7 @@ class Machine:
         self.is_changed = True
         failures = 0 if self.typed is None else self.typed.failures
         try:
-            value = self._measure(APPLY, self.inner.apply, payload)
+            value = self._measure(APPLY, self._checked.apply, payload)
         except Exception as error:
             command_text = text_of(self.inner, payload)
             raise self._raised(
@@ -255,7 +266,13 @@ class Machine:
         self.check_is_whole("is read")
         if isinstance(query, bytes):  # an embedded member looks for schedules in its store
             return self.inner.read(query)
-        return len(self.commands) if query is None else self.inner.read(query.query)
+        if query is None:
+            return len(self.commands)
+        try:
+            return self._checked.read(query.query)
+        except InvariantError as error:
+            self.violation = self._raised(error, "")
+            raise
 
     def _watcher(self, query: Any) -> Watcher:
         self.check_is_whole("is watched")
@@ -330,12 +347,12 @@ class SnapshotMachine(Machine):
     _read_late: Iterator[bytes] | None = None  # a snapshot that is read only after the next command
     _was = b""  # the expected digest of `_read_late`
 
-    def use_hooks(self, follows_levels: Callable[[], bool]) -> None:
+    def use_hooks(self, level_for: Callable[[int], int]) -> None:
         """Expose the hooks of the inner typed machine; see `TypedHooks`."""
         self.typed = self.__quorate__ = TypedHooks(
             self.inner.__quorate__,
             lambda: self.commands,
-            follows_levels,
+            level_for,
             self._record,
             self.change_release,
             self.captures,

@@ -105,8 +105,12 @@ class InstalledReleases:
             self.upgrade(id, level)
 
     def upgrade_machine(self, id: str, version: int) -> None:
-        """Install a release with this version of the state machine."""
-        self._machines[id] = min(max(version, self.machine(id)), self._last_machine)
+        """Install a release with at least this version of the state machine."""
+        self.install_machine(id, max(version, self.machine(id)))
+
+    def install_machine(self, id: str, version: int) -> None:
+        """Install a release with this version of the state machine, or else the last one."""
+        self._machines[id] = min(version, self._last_machine)
 
     def put_back(self, id: str) -> None:
         """Reinstall the initial release, because the host was replaced."""

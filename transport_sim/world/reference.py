@@ -12,7 +12,16 @@ from operator import itemgetter
 from typing import Any
 
 from quorate.actors.errors import SchemaDiffers
-from quorate.transport_sim.hash_seeds.replay import RESTART, Journal, Restart, digest, origins, outputs, restarted
+from quorate.transport_sim.hash_seeds.replay import (
+    RESTART,
+    USE_LEVEL,
+    Journal,
+    Restart,
+    digest,
+    origins,
+    outputs,
+    restarted,
+)
 from quorate.typed.releases.entries import Seal, Switch, decode
 from quorate.typed.releases.in_force import Digest
 
@@ -61,7 +70,6 @@ class ReferenceMachine(SnapshotMachine):
         super().__init__(*others)
         self._releases = releases
         self._entries: list[tuple[int, int]] = []  # the index of each, and the position before it
-        self._level = 0
         self._journal.add(RESTART, Restart(number, None, ()), 0)
 
     @property
@@ -79,11 +87,9 @@ class ReferenceMachine(SnapshotMachine):
         self._entries.append((index, self._position))
         if self.typed.release.is_foreign and not is_release:  # no switch has followed an adopted replay
             self._hand_over(self.typed.release.code, self._position + 1)
-        level = self.typed.level_for(level)
-        if level != self._level:
-            self._level = level
-            self.typed.inner.use_level(level)
-            self._journal.add("__quorate__.use_level", level, self._position + 1)
+        if self.typed.level_for(level) != self.typed.level:
+            self.typed.use_level(level)
+            self._journal.add(USE_LEVEL, self.typed.level, self._position + 1)
 
     def change_release(self, entry: tuple[bytes, int]) -> bool:
         self._moments += 1
@@ -110,7 +116,7 @@ class ReferenceMachine(SnapshotMachine):
     def _hand_over(self, code: bytes, position: int) -> None:
         if code == self.typed.release.own_code:
             return
-        restart = Restart(self._releases.number_of(code), self._inner_snapshot(), ())
+        restart = Restart(self._releases.number_of(code), self._inner_snapshot(), [(USE_LEVEL, self.typed.level)])
         try:
             successor = restarted(self._releases.makes, restart)
         except SchemaDiffers as error:

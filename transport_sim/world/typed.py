@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from itertools import chain
-from typing import Any, TypeVar
-
-from quorate.raft.features import FEATURE_LEVEL
+from typing import Any, Protocol, TypeVar
 
 from .captures import Captures, at_once
 from .rng import RandomSource
@@ -21,28 +19,46 @@ START_MS = 1_767_225_600_000  # 2026-01-01, where every run begins
 MAX_SKEW_MS = 2_000
 
 
+class Checked(Protocol):
+    """Passes a call on to a typed machine, and raises `InvariantError` if a model predicts another outcome."""
+
+    def apply(self, request: bytes) -> bytes: ...
+
+    def read(self, request: bytes) -> bytes: ...
+
+    def pass_time(self, now_ms: int) -> int:
+        """Return how many alarms were meant to raise."""
+
+
+Model = Callable[[Any, int], Checked]  # takes the machine, and the feature level of the entry
+
+
 class TypedHooks:
     """Wraps the `quorate.typed.hooks.Hooks` of a simulated node's machine.
 
     Args:
         commands: returns the commands so far, which members compare along with the state.
-        follows_levels: returns whether the typed machine follows the cluster's feature level, or stays at the newest.
+        level_for: returns the feature level that the machine gets at a level of the cluster.
         record: called with each hook that changes the machine, and its argument.
         change_release: takes the place of that hook.
+
+    Attributes:
+        level: the last one that the machine has got.
     """
 
     def __init__(
         self,
         inner: Any,
         commands: Callable[[], list[bytes]],
-        follows_levels: Callable[[], bool],
+        level_for: Callable[[int], int],
         record: Callable[[str, object], None],
         change_release: Callable[[tuple[bytes, int]], bool],
         captures: Captures,
     ) -> None:
         self.change_release = change_release
         self._commands = commands
-        self._follows_levels = follows_levels
+        self.level_for = level_for
+        self.level = 0
         self._record = record
         self._captures = captures
         self._changes = 0
@@ -77,11 +93,8 @@ class TypedHooks:
 
     def use_level(self, level: int) -> bool:
         """Set the feature level for the next entry."""
-        return bool(self.inner.use_level(self.level_for(level)))
-
-    def level_for(self, level: int) -> int:
-        """Return the level that the machine gets at a level of the cluster."""
-        return level if self._follows_levels() else FEATURE_LEVEL
+        self.level = self.level_for(level)
+        return bool(self.inner.use_level(self.level))
 
     def comparable(self) -> tuple[int, Iterable[bytes]]:
         """Return (layout, state) for comparing replicas. Without a schema, all versions must have the same layout."""
