@@ -1,5 +1,7 @@
 """The runs that sweeps, mutants and the reach report share. A seed alone determines each of them."""
 
+from itertools import count
+
 from quorate import Simulation
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -28,6 +30,8 @@ MIXES = (
     ("releases", PROGRAMS),
     ("workers rentals apps", ""),
 )
+TYPED_MIXES = ("deploys", "releases", "workers rentals", "deploys", "workers releases", "workers rentals apps")
+TYPED_STRIDE = 40  # any 40 consecutive cluster runs have each focus, and so some with a typed machine
 
 
 def cluster(seed):
@@ -51,4 +55,14 @@ def mixed(seed):
     return service(seed - clusters - 1) if offset else cluster(clusters)
 
 
-FAMILIES = {family.__name__: family for family in (cluster, service, mixed)}
+def typed(seed):
+    """Return a run with a typed machine: of a cluster for an even seed, and otherwise of a service."""
+    from tests.workloads import WORKLOADS, simulation
+
+    if seed % 2:
+        return simulation(seed, *[WORKLOADS[name] for name in TYPED_MIXES[seed // 2 % len(TYPED_MIXES)].split()])
+    runs = map(cluster, count(seed * TYPED_STRIDE + seed // 2 % TYPED_STRIDE))
+    return next(run for run in runs if run.deploys)
+
+
+FAMILIES = {family.__name__: family for family in (cluster, service, mixed, typed)}

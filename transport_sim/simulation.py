@@ -237,6 +237,8 @@ class Simulation:
             ]
             for client in self.clients:
                 client.payload = workload.hostile_payload
+                if is_typed:
+                    client.machine_payload = partial(vault.draw_command, root.fork(f"{client.name} vault"))
             is_pipelined = root.fork("asker").happens(pipelining.SHARE)
             self.session_clients = [
                 pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), workload)
@@ -252,7 +254,7 @@ class Simulation:
             self.real_clients.append(mirroring.MirrorClient(cluster, oracle))
         shared: dict[Any, Any] = {}
         self.processes = start_processes(
-            [bank.teller, vault.renter] if is_typed else user_test.clients, cluster, shared
+            [bank.teller, vault.inspector] if is_typed else user_test.clients, cluster, shared
         )
         if self.workload is not None:
             self.processes += start_processes(self.workload.clients, cluster, {}, application.has_side_store)

@@ -9,13 +9,13 @@ from math import inf
 from quorate import MemberFailed, NeedsVersion, QuorateError, UnknownCommand
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
-from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.driver.requests import STALE
 from quorate.raft.errors import ProposalRefused, StateDiffers
 from quorate.raft.features import MIN_LEVEL
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.state_digest import EVERY_MS
 from quorate.transport_sim.workloads.ledger import Ledger
-from quorate.transport_sim.workloads.vault import Vault, draw_call
+from quorate.transport_sim.workloads.vault import draw_command, draw_query
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
@@ -43,7 +43,7 @@ ROLLS = {
 
 async def _read(worker, request):
     with suppress(QuorateError):
-        await worker.process.core.read(request, Deadline(10), LINEARIZABLE)
+        await worker.process.core.read(request, Deadline(10), STALE)
 
 
 class Deploys(Workload):
@@ -157,16 +157,12 @@ class Deploys(Workload):
             self._call()
 
     def _use_vault(self):
-        """Make a call that may fail halfway, and wait for neither it nor its alarm. `CheckedVault` checks both."""
-        name, arguments = draw_call(self.rng)
-        declared = Vault._typed.calls[name]
-        request = declared.encode(arguments, {})
-        if declared.mark.is_command:
-            if self.leader() is not None:
-                self._propose(self.ledger.new_command(request))
-        elif workers := [each for each in self.service.workers if each.is_open]:
+        """Send a command that may fail halfway, and a query that edits. `CheckedVault` checks them where they run."""
+        if self.leader() is not None:
+            self._propose(self.ledger.new_command(draw_command(self.rng)))
+        if workers := [each for each in self.service.workers if each.is_open]:
             worker = self.rng.pick(workers)
-            worker.loop.spawn(partial(_read, worker, request))
+            worker.loop.spawn(partial(_read, worker, draw_query(self.rng)))
 
     def _call(self, waits=True):
         """Make a random call with the class of any member, as the client does."""

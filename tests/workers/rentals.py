@@ -5,27 +5,25 @@ from functools import partial
 
 from quorate import QuorateError
 from quorate.actors.client.deadline import Deadline
-from quorate.raft.driver.requests import LINEARIZABLE
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
 from quorate.transport_sim.workloads.ledger import Ledger
-from quorate.transport_sim.workloads.vault import Vault, draw_call
+from quorate.transport_sim.workloads.vault import draw_command, draw_query
 from tests.service.workload import Workload
 
 CALL_S = 10
+QUERY_SHARE = 0.3
 THINK_US = 200_000  # between two calls, in the whole service
 
 
 async def call_vault(worker, ledger):
     """Make a random call of the part that all typed machines have. `CheckedVault` checks it where it runs."""
-    name, arguments = draw_call(worker.rng)
-    declared = Vault._typed.calls[name]
-    request = declared.encode(arguments, {})
-    if declared.mark.is_command:
-        command = ledger.new_command(request)
-        position, _ = await worker.process.core.propose(command, Deadline(CALL_S))
-        ledger._acknowledge(command, position)
+    core, rng = worker.process.core, worker.rng
+    if rng.happens(QUERY_SHARE):
+        await core.read(draw_query(rng), Deadline(CALL_S), rng.pick((LINEARIZABLE, STALE)))
     else:
-        await worker.process.core.read(request, Deadline(CALL_S), LINEARIZABLE)
-    worker.service.seen[f"calls of {name}"] += 1
+        command = ledger.new_command(draw_command(rng))
+        position, _ = await core.propose(command, Deadline(CALL_S))
+        ledger._acknowledge(command, position)
 
 
 class Rentals(Workload):

@@ -1,4 +1,4 @@
-"""A part of every typed machine in the simulator's own runs: careless Python, and a client that makes it fail.
+"""A part of every typed machine in the simulator's own runs: careless Python, and random calls that make it fail.
 
 Its commands and alarms change the state first and fail last, and its query edits what it reaches. `vault_model.py`
 predicts each of these calls.
@@ -14,12 +14,12 @@ from heapq import heappop, heappush
 from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
-from quorate.actors.errors import ResultNotKept
-from quorate.raft.errors import NoEffect, OutcomeUnknown
+from quorate.raft.driver.requests import LINEARIZABLE, STALE
+from quorate.raft.errors import NoEffect
 from quorate.raft.features import TRANSACTION_LEVEL
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.typed.declarations import command, query
-from quorate.typed.errors import CommandFailed, Refused
+from quorate.typed.errors import Refused
 from quorate.typed.machine import Machine
 
 from .requests import SimClient
@@ -28,6 +28,7 @@ CUSTOMERS = 6
 BOXES = (24, 0, 40, 8, 32, 16)  # their hashes collide, so the order of a built-in set depends on its history
 LOBBY_SEATS = 3
 RENT_MS = 60
+TIMEOUT_S = 0.2
 
 # How a call ends, after it has made its changes.
 RETURNS = ""
@@ -203,32 +204,33 @@ class Vault(Rules, Machine):
             customer.boxes.append("a box")
 
 
-def draw_call(rng: RandomSource) -> tuple[str, tuple[Any, ...]]:
-    """Return the name of a command or the query, and its arguments."""
+def draw_command(rng: RandomSource) -> bytes:
+    """Return a random command."""
     name = rng.between(0, CUSTOMERS - 1)
     rent = "rent", (name, _draw_ending(rng), _draw_ending(rng))
     marry = "marry", (name, rng.between(0, CUSTOMERS - 1), _draw_ending(rng))
     leave = "leave", (name, _draw_ending(rng))
-    statement = "statement", (name, rng.pick((RETURNS, RETURNS, REFUSES)))
-    return rng.pick((rent, rent, rent, rent, marry, marry, leave, statement, statement))
+    method, arguments = rng.pick((rent, rent, rent, rent, marry, marry, leave))
+    return Vault._typed.calls[method].encode(arguments, {})
+
+
+def draw_query(rng: RandomSource) -> bytes:
+    """Return a random query."""
+    arguments = rng.between(0, CUSTOMERS - 1), rng.pick((RETURNS, RETURNS, REFUSES))
+    return Vault._typed.calls["statement"].encode(arguments, {})
 
 
 def _draw_ending(rng: RandomSource) -> str:
     return rng.pick(FORBIDDEN if rng.happens(FORBIDDEN_SHARE) else (RETURNS, RETURNS, RETURNS, REFUSES, CRASHES))
 
 
-def renter(client: SimClient) -> Generator[Any, Any, None]:
-    """Make random calls. The model checks them where they run."""
-    vault, rng = Vault.on(client), client.rng
-    pause_s = rng.pick((0.02, 0.05, 0.1))
+def inspector(client: SimClient) -> Generator[Any, Any, None]:
+    """Send the query in every way. The model checks it where it runs."""
+    rng = client.rng
     while True:
-        yield client.sleep(0.001 + pause_s * rng.unit())
-        name, arguments = draw_call(rng)
-        call = getattr(vault, name)
-        with suppress(Refused, CommandFailed, NoEffect, OutcomeUnknown, ResultNotKept):
-            if name != "statement":
-                yield call(*arguments)
-            elif rng.happens(0.2):
-                yield call.wait(*arguments, timeout=0.5)
+        yield client.sleep(rng.unit() / 10)
+        with suppress(NoEffect):
+            if rng.happens(0.2):
+                yield client.wait(draw_query(rng), TIMEOUT_S)
             else:
-                yield call(*arguments, consistency=rng.pick(("linearizable", "stale")))
+                yield client.read(draw_query(rng), rng.pick((LINEARIZABLE, STALE, STALE)), TIMEOUT_S)

@@ -25,29 +25,15 @@ PROMISE = "T2"
 _Alarm = tuple[int, tuple[Any, ...]]  # when `expire` is due, and its arguments
 
 
-class _Boxes:
-    """A set with the documented order."""
-
-    def __init__(self, items: Iterable[int]) -> None:
-        self._items = dict.fromkeys(items)
+class _Boxes(set[int]):
+    """A set that iterates in ascending order, and pops its least item."""
 
     def __iter__(self) -> Iterator[int]:
-        return iter(self._items)
-
-    def __len__(self) -> int:
-        return len(self._items)
-
-    def add(self, item: int) -> None:
-        self._items[item] = None
-
-    def update(self, items: Iterable[int]) -> None:
-        self._items |= dict.fromkeys(items)
-
-    def remove(self, item: int) -> None:
-        del self._items[item]
+        return iter(sorted(super().__iter__()))
 
     def pop(self) -> int:
-        return self._items.popitem()[0]
+        self.remove(least := min(self))
+        return least
 
 
 class _Model(Rules):
