@@ -23,12 +23,14 @@ from quorate.transport_sim.workloads.bank import (
     edited,
     has_used_addition,
 )
+from quorate.transport_sim.workloads.vault import draw_command
 from quorate.transport_sim.workloads.vault_model import CheckedVault
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.cluster_setting import Setting
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.machine import addressed
+from quorate.transport_sim.world.repeated import Repeated
 from quorate.transport_sim.world.rng import RandomSource
 
 from .cluster import Cluster
@@ -45,6 +47,8 @@ MAX_WARM_UP_US = 4_000_000
 DETECTION_CHECKS = 10  # allows for an election
 PAUSE_US = 400_000  # maximum time between two deploys
 MAX_MISTAKE_US = 1_500_000  # until an edited class that keeps running is rolled back
+RENT_PAUSE_US = 30_000
+FINAL_RENTS = 8  # in the healed cluster, whose feature level has risen
 PAUSE_ENTRIES = 5  # committed between two deploys, which would otherwise keep a slow cluster from working
 
 
@@ -64,10 +68,31 @@ def draw_typed(rng: RandomSource, setting: Setting, profile: FaultProfile) -> Se
     )
 
 
+class Renter(Repeated):
+    """Sends the vault's commands straight to whoever leads. Under these faults, few calls of a real client commit."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster.scheduler, cluster.rng.fork("renter"), RENT_PAUSE_US)
+        self._leader = cluster.leader
+        self._count = 0
+        self._again()
+
+    def propose(self, request: bytes) -> None:
+        if (leader := self._leader()) is not None:
+            self._count += 1
+            leader.propose(plain(addressed(f"renter-{self._count}", request)), lambda *_: None)
+
+    def _act(self) -> None:
+        request = draw_command(self._rng)
+        if self._leader() is not None and self._rng.acts("command"):
+            self.propose(request)
+
+
 class Deploys:
     """Rolls releases out and back, and starts members with classes that they must refuse."""
 
     def __init__(self, cluster: Cluster, injector: Injector) -> None:
+        self.renter = Renter(cluster)
         self._cluster = cluster
         self._injector = injector
         self._rng = cluster.rng.fork("deploys")
@@ -101,6 +126,8 @@ class Deploys:
             "M15",
             standstill_timeouts=ANSWER_TIMEOUTS,  # a member whose snapshots have failed backs off
         )
+        for _ in range(FINAL_RENTS):
+            self.renter.propose(draw_command(self._rng))
         self._pay()  # for the next start to replay
         self._cluster.scheduler.run_until(self._cluster.scheduler.now_us + PAUSE_US)
         self._start_mistake(self._rng.pick(recovery.settled), PAUSE_US)
@@ -147,9 +174,7 @@ class Deploys:
         raise InvariantError("M16", f"{victim.id} computes other results than the other members, and nobody notices")
 
     def _pay(self) -> None:
-        if (leader := self._cluster.leader()) is not None:
-            request = First._typed.calls["add"].encode((1,), {})
-            leader.propose(plain(addressed(f"deploys-{self._cluster.scheduler.events}", request)), lambda *_: None)
+        self.renter.propose(First._typed.calls["add"].encode((1,), {}))
 
     def _act(self) -> None:
         if self._stopped:

@@ -60,7 +60,7 @@ from quorate.transport_sim.world.stopwatch import COMPARISON, SIMULATOR
 
 from .aftermath import Aftermath
 from .cluster import Cluster
-from .deploys import Deploys, draw_typed
+from .deploys import Deploys, Renter, draw_typed
 from .epilogue import Epilogue, diverge
 from .hash_seed_check import HashSeedCheck
 from .neighbour import draw_neighbour
@@ -237,8 +237,6 @@ class Simulation:
             ]
             for client in self.clients:
                 client.payload = workload.hostile_payload
-                if is_typed:
-                    client.machine_payload = partial(vault.draw_command, root.fork(f"{client.name} vault"))
             is_pipelined = root.fork("asker").happens(pipelining.SHARE)
             self.session_clients = [
                 pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), workload)
@@ -373,8 +371,9 @@ class Simulation:
         return [*self.clients, *self.session_clients, *self.real_clients, *of_processes, *filter(None, [self.embedded])]
 
     @property
-    def _writers(self) -> list[HostileClient | RealClient | Process]:
-        return [*self.clients, *self.session_clients, *self.real_clients, *self.processes]
+    def _writers(self) -> list[HostileClient | RealClient | Process | Renter]:
+        renters = [] if self.deploys is None else [self.deploys.renter]
+        return [*self.clients, *self.session_clients, *self.real_clients, *self.processes, *renters]
 
     def _acknowledged_commands(self) -> int:
         return max([client.acknowledged_position for client in self._ledgers], default=0)

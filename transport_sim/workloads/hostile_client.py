@@ -112,7 +112,6 @@ class HostileClient(Repeated, Ledger):
     Attributes:
         paused: whether all requests are held back, retries included.
         payload: returns what the next command without a session asks of the store; None for nothing.
-        machine_payload: otherwise, what it asks of the machine beside the store.
         retries: number of commands that were resent after an attempt with an unknown outcome.
     """
 
@@ -133,7 +132,6 @@ class HostileClient(Repeated, Ledger):
         Ledger.__init__(self, name)
         self.retries = 0
         self.payload: Callable[[], bytes | None] = lambda: None
-        self.machine_payload: Callable[[], bytes | None] = lambda: None
         self._malformed = rng.fork("malformed")
         self._has_sessions = sessions
         self._is_admin = admin
@@ -170,9 +168,7 @@ class HostileClient(Repeated, Ledger):
 
     def _propose_plain(self) -> None:
         payload = self.payload()
-        command = self.new_command(
-            self.machine_payload() if payload is None else payload, self._rng.between(0, self._padding)
-        )
+        command = self.new_command(payload, self._rng.between(0, self._padding))
         is_beside = payload is not None and self._target._world.application.has_side_store
         data, done = plain(StoreBytes(command) if is_beside else command), partial(self._answered_plain, command)
         if self._is_admin and self._malformed.happens(MALFORMED_SHARE):
