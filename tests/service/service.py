@@ -13,6 +13,7 @@ from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.raft.changes import Change
 from quorate.raft.errors import StateDiffers
 from quorate.transport_sim.checks.machine_conditions import check_final_states
+from quorate.transport_sim.deploys import SCHEMA_SEGMENT_BYTES
 from quorate.transport_sim.faults.blows import Blows, prolong
 from quorate.transport_sim.faults.kinds import KINDS
 from quorate.transport_sim.faults.operator import Operator
@@ -52,6 +53,8 @@ def draw_plan(
     plan = Plan(members, workloads=workloads, kinds=kinds)
     for workload in workloads:
         workload.prepare(plan, rng.fork(f" {workload.__name__}"))
+    if plan.machine is not None:
+        plan.min_segment_bytes = max(plan.min_segment_bytes, SCHEMA_SEGMENT_BYTES)
     return plan
 
 
