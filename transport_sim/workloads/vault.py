@@ -133,7 +133,8 @@ class Rules:
     def _visit(self, name: int) -> Customer:
         """Move a customer to the end of the dict."""
         self.is_careless = self.is_careless or self._level() >= TRANSACTION_LEVEL
-        customer = self.customers[name] = self.customers.pop(name, None) or Customer([], {})
+        customer = self.customers.pop(name) if name in self.customers else Customer([], {})
+        self.customers[name] = customer
         customer.visits[name] = customer.visits.pop(name, 0) + 1
         self.lobby.append(customer)
         if len(self.lobby) > LOBBY_SEATS:
