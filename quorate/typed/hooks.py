@@ -271,7 +271,7 @@ class Hooks:
         replica.guard.is_strict = level >= TRANSACTION_LEVEL
         replica.has_tables = level >= RELEASE_LEVEL
         replica.transactions.turn(level >= TRANSACTION_LEVEL)
-        replica.prepare(self._machine)
+        replica.prepare(self._machine, may_pause=True)
         if level >= RELEASE_LEVEL:
             replica.schema.expects_switch = True
         return was_first and not replica.is_first and replica.wall.now_ms > 0

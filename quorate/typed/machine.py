@@ -350,7 +350,7 @@ class Machine:
             with inside.guard:
                 self.migrate(before)
             inside.transactions.note_outside_change()
-            inside.prepare(self)
+            inside.prepare(self, may_pause=True)
 
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""

@@ -265,10 +265,10 @@ class Replica:
             encoding = self._encoding(shape)
             return answers.unfit(declared.place if encoding.is_first else declared.stable_place, problem, encoding)
 
-    def prepare(self, machine: Replicated) -> None:
-        """Make the state fit for transactions, if that is due. This may pause."""
+    def prepare(self, machine: Replicated, may_pause: bool = False) -> None:
+        """Make the state fit for transactions, if that is due. A call must not pause: its entry is half applied."""
         if self.transactions.containers is not Containers.JOURNALED:
-            self.transactions.prepare(vars(machine), self._carried)
+            self.transactions.prepare(vars(machine), self._carried, may_pause)
 
     def _encoding(self, shape: Shape) -> Encoding:
         """Return the encoding of an answer. Below `SCHEMA_LEVEL`, commands answer as earlier releases did."""

@@ -287,14 +287,16 @@ class TypedActor(SharingActor):
 
     def _apply(self, entries) -> None:
         """Apply the leading commands, or else one entry that may need the whole state. The others wait a batch."""
+        begins_transactions = self._machine.sessions.begins_transactions
+        may_convert = begins_transactions(entries[-1].index)
         count = 0
         for entry in entries:
-            if entry.data[:1] in WHOLE_STATE_KINDS:
+            if entry.data[:1] in WHOLE_STATE_KINDS or (may_convert and begins_transactions(entry.index)):
                 break
             count += 1
         if self.work.is_busy:  # a backup has begun since the entries were taken
             self.node.log.put_back()
-        elif not count or self._machine.is_replaying or self._machine.sessions.begins_transactions(entries[-1].index):
+        elif not count or self._machine.is_replaying:
             self.work.begin(lambda: self._apply_in_slices(entries[: count or 1]), self._lock)
         else:
             super()._apply(entries[:count])

@@ -340,6 +340,15 @@ def test_conversion_in_slices_keeps_aliases_among_many_containers():
     assert all(shop.shelves.values())
 
 
+def test_command_never_pauses_with_its_entry_half_applied():
+    shop = Shop()
+    run(shop, "self.shelves = {str(at): [at] for at in range(600)}")
+    with pytest.raises(CommandFailed):  # finding out that the list is still in the state takes a pass over all of it
+        run(shop, "self.shelves['0'].append('a word'); del self.shelves['1']")
+
+    assert not list(steps(lambda: run(shop, "self.total += 1"), lambda: lambda: True, 20))
+
+
 @pytest.mark.filterwarnings("ignore:Pydantic serializer")
 def test_large_dict_hides_a_deleted_key_from_views_and_from_c_code():
     def remove(self):

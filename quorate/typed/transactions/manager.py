@@ -264,9 +264,9 @@ class Transactions:
         """Return the context in which a command or an alarm runs."""
         return _UNTRACKED if self.containers is Containers.PLAIN else Transaction(self, fields, arguments)
 
-    def prepare(self, fields: dict[str, Any], carried: Carried) -> None:
-        """Make all containers journaled, if that is due. This may pause."""
-        with holding(self.lock):
+    def prepare(self, fields: dict[str, Any], carried: Carried, may_pause: bool) -> None:
+        """Make all containers journaled, if that is due."""
+        with holding(self.lock), without_pauses() if can_pause() and not may_pause else nullcontext():
             if self.containers is not Containers.MIXED:
                 return
             self.containers = Containers.CONVERTING
