@@ -15,7 +15,7 @@ from quorate.raft.features import TRANSACTION_LEVEL
 from quorate.transport_sim.world.captures import at_once
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.typed.encoding import REQUEST_2
-from quorate.typed.errors import CommandFailed, Refused
+from quorate.typed.errors import CommandFailed, FailedHalfway, Refused
 
 from .vault import Customer, Rules, Vault
 
@@ -61,7 +61,7 @@ class _Model(Rules):
         except Refused:
             outcome = Refused
         except (KeyError, RuntimeError):
-            outcome = CommandFailed
+            outcome = CommandFailed if self.level >= TRANSACTION_LEVEL else FailedHalfway
         if is_query or (outcome in (Refused, CommandFailed) and self.level >= TRANSACTION_LEVEL):
             self._copy(before, before.alarms)
         return outcome
@@ -147,7 +147,7 @@ class CheckedVault:
             fired.append((arguments, model.run("expire", arguments)))
         self._machine.pass_time(now_ms)
         self._compare(model, "the alarm " + " and ".join(f"expire{arguments}" for arguments, _ in fired))
-        return sum(outcome is CommandFailed for _, outcome in fired)
+        return sum(outcome in (CommandFailed, FailedHalfway) for _, outcome in fired)
 
     def _call(self, call: Callable[[bytes], bytes], known: Any, request: bytes) -> bytes:
         machine = self._machine
