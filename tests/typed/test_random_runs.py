@@ -133,6 +133,61 @@ def test_replica_divergence_report_names_the_first_differing_field():
     assert "differ, first in the field instance" in result.violation.message
 
 
+class Purse(Machine):
+    """Careless, and yet it keeps its coins."""
+
+    coins: dict[str, list[int]] = {"a": [1, 2, 3], "b": []}
+
+    @command
+    def move(self, source: str, target: str) -> None:
+        coin = self.coins[source].pop()
+        if coin == 2 and target == "b":
+            raise Refused("that one stays")
+        self.coins[target].insert(0, coin)
+
+    @command
+    def move_later(self, source: str, target: str) -> None:
+        self.alarm(10, self.move, source, target)
+
+    @query
+    def drain(self) -> list[int]:
+        return sorted(self.coins.pop("a") + self.coins.pop("b"))
+
+
+def has_all_coins(purse):
+    return sorted(purse.coins["a"] + purse.coins["b"]) == [1, 2, 3]
+
+
+@pytest.mark.contract("T2")
+def test_failed_commands_and_editing_queries_keep_the_invariant():
+    errors = set()
+
+    def shuffle(client):
+        purse = Purse.on(client)
+        while True:
+            try:
+                yield purse.move(client.rng.pick("ab"), client.rng.pick("abc"))
+            except (CommandFailed, Refused) as error:
+                errors.add(type(error))
+            assert (yield purse.drain()) == [1, 2, 3]
+
+    Simulation(1, 3, "none", 1, machine=Purse, clients=[shuffle], invariant=has_all_coins).run().check()
+
+    assert errors == {CommandFailed, Refused}
+
+
+@pytest.mark.parametrize(("target", "fails"), [("c", True), ("b", False)])
+def test_alarm_that_raises_fails_the_run_unless_it_refuses(target, fails):
+    def postpone(client):
+        for _ in range(2):
+            yield Purse.on(client).move_later("a", target)
+            yield client.sleep(0.1)
+
+    violation = Simulation(1, 3, "none", 1, machine=Purse, clients=[postpone], second_process=False).run().violation
+
+    assert "raises KeyError: 'c'" in violation.message if fails else violation is None
+
+
 def test_uncaught_failure_shows_the_underlying_exception():
     def careless(client):
         yield Planner.on(client).postpone(7, 7)
