@@ -162,6 +162,9 @@ def edited(release: type[Any], payment: int) -> type[Any]:
             self._inside.rewritten_after = self._inside.release.restores
             return -1
 
+        def _overreach(self) -> None:
+            pass  # `fee` would note a result that is undone
+
     return Edited
 
 
