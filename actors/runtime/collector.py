@@ -20,6 +20,8 @@ from typing import Any
 
 import gevent
 
+from quorate.system.heap import has_frozen_objects
+
 from .forks import on_fork
 
 POLL_S = 0.2
@@ -34,7 +36,6 @@ THAW_INTERVAL_S = 3600.0  # a few dead objects do not show in the heap's size, b
 MEASURE_GROWTH = 1.125  # the states are measured again when the heap has grown by this factor
 SAMPLE_ITEMS = 256  # of each container
 MAX_SAMPLED = 10_000  # take about 10 ms
-MAX_IMMORTALS = 1000  # Python 3.12 starts with a few hundred frozen objects
 
 States = Callable[[], Iterable[object]]
 
@@ -141,7 +142,7 @@ class Collector:
     def _freeze(self) -> None:
         if not self._has_frozen:
             self._has_frozen = True
-            self._has_host_frozen = gc.get_freeze_count() > MAX_IMMORTALS
+            self._has_host_frozen = has_frozen_objects()
         if not self._has_host_frozen:
             self._thaw_at_s = min(self._thaw_at_s, time.monotonic() + THAW_INTERVAL_S)
         gc.freeze()

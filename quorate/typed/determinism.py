@@ -28,16 +28,26 @@ from types import CodeType, FrameType, TracebackType
 from typing import Any
 
 from quorate.actors.log import logger
+from quorate.system.interposition import (
+    Choose,
+    Function,
+    family_of,
+    functions_of,
+    on_call,
+    on_class_method_call,
+    on_lookup,
+)
 
 from .failures import MAX_LOGGED, Failures
-from .interposition import Choose, Function, family_of, functions_of, on_call, on_class_method_call, on_lookup
 
 Arguments = tuple[Any, ...]
+
+_OS = os.getcwd.__module__  # the C module behind `os`
 
 # The calls that fail. `uuid`, `secrets` and `random.SystemRandom` use these. For generators, see `_watch_generators`.
 _SOURCES = {
     "time": ("time", "time_ns"),
-    os.name: ("urandom", "getrandom"),
+    _OS: ("urandom", "getrandom"),
     "random": ("random", "getrandbits"),
     "_uuid": ("generate_time_safe", "UuidCreate"),
 }
@@ -50,7 +60,7 @@ _CLOCKS_BY_ID = ("clock_gettime", "clock_gettime_ns")
 _FILE_FUNCTIONS = ("open", "stat", "listdir", "scandir", "mkdir", "remove", "unlink", "rename", "replace")
 _HOST_FUNCTIONS = {
     "_io": ("open",),
-    os.name: (*_FILE_FUNCTIONS, "system", "pipe", "pipe2", "getcwd", "getpid", "uname", "cpu_count"),
+    _OS: (*_FILE_FUNCTIONS, "system", "pipe", "pipe2", "getcwd", "getpid", "uname", "cpu_count"),
     "_socket": ("getaddrinfo", "gethostbyname", "gethostname"),
 }
 _SOCKET_METHODS = ("connect", "connect_ex", "send", "sendall", "sendto")
@@ -62,7 +72,7 @@ _BYSTANDERS = {
 }
 _DATA_LOADERS = frozenset(("zoneinfo", "pytz", "dateutil", "linecache", "gettext", "pydantic"))  # on first use
 
-_PUBLIC_MODULES = {os.name: "os", "_io": "io", "_socket": "socket", "_uuid": "uuid"}
+_PUBLIC_MODULES = {_OS: "os", "_io": "io", "_socket": "socket", "_uuid": "uuid"}
 _LIBRARIES = tuple(os.path.normcase(sysconfig.get_path(name)) for name in ("stdlib", "purelib"))
 _FORWARDS_ARGUMENTS = CO_VARARGS | CO_VARKEYWORDS
 _SUSPENDS = CO_GENERATOR | CO_COROUTINE

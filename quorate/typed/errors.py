@@ -32,18 +32,20 @@ class CommandFailed(NoEffect):
     annotation does not allow. The members' logs have the details.
     """
 
-    def __init__(self, command: str, reason: str) -> None:
+    def __init__(self, command: str, reason: str = "it raised an exception") -> None:
         super().__init__(f"{command} failed, and changed nothing: {reason}")
 
 
-class FailedHalfway(CommandFailed, TookEffect):
-    """The `CommandFailed` of a cluster below feature level 8, where the changes of a failed command stay."""
+class _FailedHalfway(CommandFailed, TookEffect):
+    """Below feature level 8, the changes of a failed command stay."""
 
     def __init__(self, command: str) -> None:
-        Exception.__init__(
-            self,
-            f"{command} failed with an exception and may have had partial effect; the members' logs have the traceback",
-        )
+        problem = "failed with an exception and may have had partial effect; the members' logs have the traceback"
+        Exception.__init__(self, f"{command} {problem}")
+
+
+FailedHalfway = _FailedHalfway  # not part of the public tree: callers know it as `CommandFailed`
+FailedHalfway.__name__ = CommandFailed.__name__
 
 
 class Refused(NoEffect):

@@ -34,7 +34,7 @@ def defined():
 
 def test_exported_errors_match_the_error_hierarchy(defined):
     exported = {getattr(quorate, name) for name in quorate.__all__ if inspect.isclass(getattr(quorate, name))}
-    tree = {error for error in defined if issubclass(error, QuorateError) and not error.__name__.startswith("_")}
+    tree = {error for error in defined if issubclass(error, QuorateError) and not error.__qualname__.startswith("_")}
 
     assert {kind for kind in exported if issubclass(kind, BaseException)} == tree
     assert {getattr(errors, name) for name in errors.__all__} == tree

@@ -111,7 +111,7 @@ def test_failed_commands_are_logged_counted_and_trigger_one_snapshot(logged):
         assert value(metrics.text(), "machine_failures_total", node="n1") == 20
         assert "quorate_store_keys" in metrics.text(), "the store beside the machine has metrics"
         assert value(metrics.text(), "snapshot_taken_total", node="n1") <= 2
-    (line,) = [str(line) for line in logged if "partial effect" in str(line)]
+    (line,) = [str(line) for line in logged if "Faulty failed" in str(line)]
     assert "KeyError: 'private' (fail typed/faulty.py:" in line
     assert "logged once" in line
 

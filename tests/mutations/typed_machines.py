@@ -31,7 +31,7 @@ TYPED_MACHINES = (
     _bug(
         "rescheduled alarm fires at its old time",
         "alarms",
-        "self._set.get(heap[0][2]) != heap[0][:2]",
+        "self._set.get(heap[0][2]) is not heap[0]",
         "heap[0][2] not in self._set",
         "tests/typed/test_machine.py::test_postponed_alarm_fires_only_at_its_new_time",
     ),

@@ -180,7 +180,7 @@ def test_local_cluster_refuses_to_rewrite_history_unless_that_is_accepted(data, 
 @pytest.mark.contract("T5")
 @pytest.mark.parametrize("has_snapshot", [False, True])
 def test_command_that_returns_the_time_allows_a_backup_and_a_restart(monkeypatch, tmp_path, has_snapshot):
-    source = BANK.replace("{self.uuid()}", "{__import__('time').time_ns()}")
+    source = BANK.replace("{self.uuid()}", "{__import__('time').perf_counter_ns()}")
     bank = release(monkeypatch, source + "\n    def __init__(self):\n        self.total = 5\n")
     if has_snapshot:
         with running(bank, tmp_path / "data") as (cluster, calls):

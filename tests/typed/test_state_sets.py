@@ -18,7 +18,7 @@ from quorate.actors.runtime.slices import steps
 from quorate.raft.features import TRANSACTION_LEVEL
 from tests.typed.calls import copy, do, saved
 
-pytestmark = pytest.mark.contract("T10")
+pytestmark = pytest.mark.contract("T9")
 
 SEATS = [f"{row}{letter}" for row in range(1, 4) for letter in "ABCD"]
 

@@ -9,5 +9,5 @@ A call stores ordinary lists, dicts and sets, which it may still change through 
 rollback only has to drop them. At the commit, `rules` checks what the call has stored against the annotations, and
 replaces those containers with journaled ones. `manager` runs all this for a replica.
 
-The state's sets also have the same order on every replica (contract T10); see `sets` and `new_sets`.
+The state's sets also have the same order on every replica (contract T9); see `sets` and `new_sets`.
 """

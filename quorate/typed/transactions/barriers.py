@@ -11,7 +11,8 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Any
 
-from ..interposition import set_on_type
+from quorate.system.interposition import set_on_type
+
 from . import journal as journals
 from .journal import ABSENT, Journal
 from .new_sets import sorted_if_new

@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from operator import is_
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from .journal import Journal, current
-from .set_index import paced_if_long
+from .set_index import SetIndex, paced_if_long
 from .sets import SortedFrozenSet, SortedSet
-
-if TYPE_CHECKING:
-    from .rules import ContainerRule
-    from .set_index import SetIndex
 
 
 class Journaled:
@@ -21,13 +17,13 @@ class Journaled:
 
     Attributes:
         _base: the standard class, whose name this one takes, for `repr` and error messages.
-        _rule: what the annotations allow in this container.
+        _rule: the `rules.ContainerRule` that says what the annotations allow in this container.
     """
 
     __slots__ = ()
 
     _base: ClassVar[Any]
-    _rule: ContainerRule
+    _rule: Any
 
     def __init_subclass__(cls) -> None:
         if hasattr(cls, "_base"):

@@ -13,7 +13,8 @@ from operator import index as as_index
 from types import ModuleType
 from typing import Any, SupportsIndex
 
-from ..interposition import intercept
+from quorate.system.interposition import intercept
+
 from .journal import Journal, current
 from .journaled import Journaled
 

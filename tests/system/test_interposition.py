@@ -10,8 +10,8 @@ from functools import partial
 
 import pytest
 
+from quorate.system.interposition import intercept, set_on_type
 from quorate.typed.determinism import install
-from quorate.typed.interposition import intercept, set_on_type
 from quorate.typed.safety.fingerprints import fingerprint
 
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection
 from types import BuiltinFunctionType
 from typing import Any
 
-from quorate.actors.runtime.collector import MAX_IMMORTALS
+from .heap import has_frozen_objects
 
 Function = Callable[..., Any]
 Choose = Callable[[Any], Function]
@@ -71,7 +71,7 @@ def on_lookup(cls: type, name: str, choose: Choose) -> None:
 
 def functions_of(owners: Collection[object]) -> list[Any]:
     """Return the C functions that are bound to some modules or classes, even if a mock has taken their names."""
-    is_frozen = gc.get_freeze_count() > MAX_IMMORTALS
+    is_frozen = has_frozen_objects()
     if is_frozen:
         gc.unfreeze()  # or the search would skip the frozen objects
     referrers = gc.get_referrers(*owners)
