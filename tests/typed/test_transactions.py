@@ -21,6 +21,7 @@ from quorate import CommandFailed, Machine, Member, NoEffect, Refused, TookEffec
 from quorate.actors.runtime.slices import steps
 from quorate.typed.safety.bytecode import noted_fingerprint
 from quorate.typed.safety.fingerprints import whole_code
+from quorate.typed.transactions.manager import Transactions
 from tests.typed.calls import copy, do, saved
 
 pytestmark = pytest.mark.contract("T2")
@@ -269,11 +270,34 @@ def test_value_that_cannot_be_saved_fails_its_command(body):
     assert saved(shop) == before
 
 
+@pytest.mark.contract("T1")
+def test_container_is_rejected_under_another_annotation_each_time():
+    shop = Shop()
+    run(shop, "self.real.append(1.5)")
+
+    for _ in range(2):
+        with pytest.raises(CommandFailed, match="must be int, not float"):
+            run(shop, "self.whole = self.real")
+
+
+@pytest.mark.parametrize("other_change", ["self.orders['a'].cents = 5; del self.shelves['a']", "self.cart.note = ''"])
+def test_wrong_item_is_rejected_without_a_pass_over_the_state(other_change, monkeypatch):
+    monkeypatch.delattr(Transactions, "check_whole")
+
+    for wrong in ("self.orders['a'].tags.append(1)", "self.cart.items[1] = 'a'"):
+        with pytest.raises(CommandFailed, match="must be"):
+            run(Shop(), f"{other_change}; {wrong}")
+
+
 RIGHT = [
     "self.total = 1.5; self.total = 2",
     "self.whole.append(1.5); self.whole.pop()",
     "Order().cents = 'never stored'",
     "self.shelves.pop('a').append('left the state')",
+    "self.orders.pop('a').tags.append(1)",
+    "tags = self.orders['a'].tags; self.orders['a'].tags = []; tags.append(1)",
+    "items = self.cart.items; self.cart.items = {}; items[1] = 'a'",
+    "self.head = Node([1]);; marks = self.head.marks; self.head.marks = None; marks.append('a')",
     "self.either.append('a')",
     "self.real = self.whole; self.whole = [];; self.real.append(1.5)",
     "self.real = self.whole;; self.whole = [];; self.real.append(1.5)",

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from copy import deepcopy
 from enum import Enum, auto
+from itertools import islice
 from operator import is_
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -19,7 +19,7 @@ from ..records import Tuples
 from .barriers import add_barrier
 from .dicts import end_deferral
 from .journal import Journal, Step, current, may_defer
-from .rules import Admission, RecordRule, Rules, linked_records
+from .rules import Admission, RecordRule, Rules, contents_of, reached_from
 from .sequences import journal_heaps
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_CONTAINERS = (list, dict, set, deque, tuple, frozenset)
+MAX_SEARCHED = 100_000  # objects; beyond that, checking the whole state is hardly slower
 
 
 class Unsavable(Exception):
@@ -97,8 +97,9 @@ class Transaction(Journal):
         new = set()
         if own.has_links:
             new = {key for key, (_, values) in self.records.items() if values is None}
-            new |= linked_records(self._arguments, own.records)
+            new |= set(map(id, reached_from(self._arguments, own.records)))
         admission = Admission(is_strict=True, new=new)
+        self.log((_put_back_rules, admission.rebound))
         if not has_same_fields:
             self._admit_fields(admission)
         for record, values in self.records.values():
@@ -110,7 +111,7 @@ class Transaction(Journal):
                 admission.finish()
             except Misfit as misfit:
                 name = next((name for name, value in self._fields.items() if value is container), "")
-                if container._rule.is_certain and (name or not self._may_have_removed_objects()):
+                if container._rule.is_certain and (name or not self._may_have_removed(container)):
                     raise _unsavable(name or f"a {container._rule.text}", misfit) from None
                 manager.check_whole(self._fields, admission)
                 return
@@ -124,12 +125,25 @@ class Transaction(Journal):
             if value is not before[name]:
                 manager.admit_field(fields, name, admission)
 
-    def _may_have_removed_objects(self) -> bool:
-        """Whether a container that was in the state at the beginning may have left it."""
-        removed = [value for name, value in self._before.items() if self._fields[name] is not value]
-        removed += [value for step in self.steps[1:] for value in step[2:]]
+    def _may_have_removed(self, container: Any) -> bool:
+        """Whether a container may have left the state, alone or inside something else that was replaced or removed."""
         records = self._manager.specification.records
-        return any(isinstance(value, _CONTAINERS) or type(value) in records for value in removed)
+        removed = [value for name, value in self._before.items() if self._fields[name] is not value]
+        for step in self.steps[1:]:
+            if len(step) > 2 and type(step[1]) in records:  # its step may have saved all fields, changed or not
+                kept = set(map(id, contents_of(step[1], records)))
+                saved = contents_of(step[2], records) or step[3:]
+                removed += [value for value in saved if id(value) not in kept]
+            else:
+                removed += step[2:]
+        reached = list(islice(reached_from(removed, records), MAX_SEARCHED))
+        return len(reached) == MAX_SEARCHED or any(value is container for value in reached)
+
+
+def _put_back_rules(rebound: list[tuple[Any, Any]]) -> None:
+    """The contents were found to break the new rule, or were never checked against it."""
+    for container, rule in reversed(rebound):
+        container._rule = rule
 
 
 def _unsavable(what: str, misfit: Misfit) -> Unsavable:

@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict, deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from itertools import repeat
+from itertools import chain, repeat
 from operator import attrgetter, is_
 from typing import Any
 
@@ -47,14 +47,16 @@ class Admission:
 
     Attributes:
         replaced: the copy of each plain container, with the original, by the original's id. Aliases stay aliases.
+        rebound: the containers that a commit has given another rule, with their earlier ones.
     """
 
-    __slots__ = ("_pending", "_seen", "is_strict", "new", "replaced")
+    __slots__ = ("_pending", "_seen", "is_strict", "new", "rebound", "replaced")
 
     def __init__(self, is_strict: bool, new: set[int] | None) -> None:
         self.is_strict = is_strict
         self.new = new
         self.replaced: dict[int, tuple[Any, Any]] = {}
+        self.rebound: list[tuple[Any, ContainerRule]] = []
         self._seen: set[tuple[int, int]] = set()
         self._pending: list[tuple[RecordRule | ContainerRule, Any]] = []
 
@@ -346,6 +348,8 @@ class ContainerRule(Rule):
         remembered = value._rule
         if self not in remembered.each:
             self.check_options(value)
+            if admission.new is not None:
+                admission.rebound.append((value, remembered))
             value._rule = _Several(remembered, self) if remembered.rules is self.rules else self
             self._admit_soon(value, admission, holders=1)
         return value
@@ -617,17 +621,22 @@ def _relevant(kind: Kind, place: _Place) -> _Place:
     return depth if nests else 0, is_certain or (isinstance(kind, Record) and kind.is_mutable)
 
 
-def linked_records(values: Iterable[Any], records: dict[type, Record]) -> set[int]:
-    """Return the ids of the records in some decoded values, which have no cycles."""
-    found = set()
-    pending = list(values)
+def contents_of(value: Any, records: dict[type, Record]) -> Iterable[Any]:
+    """Return what a record or a container holds."""
+    if (kind := records.get(type(value))) is not None:
+        return [getattr(value, field.attribute, None) for field in kind.fields]
+    if isinstance(value, dict):
+        return chain.from_iterable(value.items())
+    return value if isinstance(value, list | tuple | deque | set | frozenset) else ()
+
+
+def reached_from(values: Iterable[Any], records: dict[type, Record]) -> Iterator[Any]:
+    """Yield some values and all that they hold, at any depth. Each is looked into once."""
+    seen = set()
+    pending = [iter(values)]
     while pending:
-        value = pending.pop()
-        if (kind := records.get(type(value))) is not None:
-            found.add(id(value))
-            pending += [getattr(value, field.attribute) for field in kind.fields]
-        elif isinstance(value, dict):
-            pending += value.values()
-        elif isinstance(value, list | tuple | deque):
-            pending += value
-    return found
+        for value in pending.pop():
+            yield value
+            if type(value) not in PLAIN and id(value) not in seen:
+                seen.add(id(value))
+                pending.append(iter(contents_of(value, records)))
