@@ -59,6 +59,7 @@ def test_exit_reports_an_abandoned_snapshot_and_close_saves_it(tmp_path):
     assert run(tmp_path, 12, PAY).stdout == "22\n"
 
 
-def test_close_warns_if_the_state_cannot_be_saved(tmp_path):
+def test_close_warns_if_the_state_cannot_be_saved(tmp_path, monkeypatch):
+    monkeypatch.setenv("QUORATE_FEATURE_LEVEL", "7")  # from level 8 on, the command would fail
     said = run(tmp_path, "1j; return 0", PAY + "member.close()").stderr
     assert "may refuse edited code: the state cannot be saved" in said
