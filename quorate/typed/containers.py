@@ -30,7 +30,7 @@ from .scalars import Choice, Plain, as_base
 from .tables import Table, Written, are_all
 from .transactions.classes import STANDARD, class_of
 from .transactions.journal import stable
-from .transactions.sets import SORTED
+from .transactions.sets import SORTED, unordered
 from .type_names import canonical
 
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
@@ -115,7 +115,8 @@ class Items(Composite):
         if self._class is deque and value.maxlen is not None:
             raise Misfit(f"{self.text} without maxlen, which would be lost", value)
         if encoding.budget is None or encoding.budget.admits(len(value)):
-            return self._item.take_all(list(value), encoding)  # copied, because a `Long` inside it may pause
+            items = unordered(value) if self.is_sorted and self._item.types else value  # writing sorts them anyway
+            return self._item.take_all(list(items), encoding)  # copied, because a `Long` inside it may pause
         runs = encoding.budget.runs(stable(value))
         if self.is_sorted:
             return self._sorted_runs(

@@ -28,6 +28,7 @@ from .records import Named, Record
 from .runs import MAX_RUN_ITEMS, Long, paced
 from .transactions.classes import class_of, with_variants
 from .transactions.journal import stable
+from .transactions.sets import MAX_UNINDEXED, unordered
 
 _RUN_ROWS = 32  # few, because each may have used a whole `Budget`
 _DICTS = with_variants(dict, defaultdict, Counter, OrderedDict)
@@ -102,6 +103,8 @@ class Survey:
             contents = [chain.from_iterable(map(stable, map(side, values))) for side in sides]
         elif issubclass(cls, list | tuple):
             contents = [chain.from_iterable(values)]
+        elif issubclass(cls, set | frozenset) and max(map(len, values), default=0) <= MAX_UNINDEXED:
+            contents = [chain.from_iterable(map(list, map(unordered, values)))]  # sorting would take much longer
         else:
             contents = [chain.from_iterable(map(stable, values))]
         return [(each, is_only_visit) for each in contents]

@@ -49,18 +49,19 @@ def _first_index(items: Any, source: Iterable[Any]) -> SetIndex | None:
     if len(items) <= MAX_UNINDEXED:
         return None
     is_usable = isinstance(source, list | SortedSet | SortedFrozenSet) and len(source) == len(items)
-    return SetIndex(source if is_usable else _unordered(items), len(items))
+    return SetIndex(source if is_usable else unordered(items), len(items))
 
 
-def _unordered(items: Any) -> Iterator[Any]:
+def unordered(items: Any) -> Iterator[Any]:
+    """Iterate over any set or frozenset without sorting it."""
     return set.__iter__(items) if isinstance(items, set) else frozenset.__iter__(items)
 
 
 def _ascending(items: SortedSet | SortedFrozenSet) -> Iterator[Any]:
     if items._index is None:
         if len(items) <= MAX_UNINDEXED:
-            return iter(in_order(_unordered(items)))
-        items._index = SetIndex(_unordered(items), len(items))
+            return iter(in_order(unordered(items)))
+        items._index = SetIndex(unordered(items), len(items))
     return iter(items._index)
 
 
@@ -88,12 +89,12 @@ class SortedSet(set[Any]):
         if self._index is not None:
             self._index.insert(item)
         elif len(self) > MAX_UNINDEXED:
-            self._index = SetIndex(_unordered(self), len(self))
+            self._index = SetIndex(unordered(self), len(self))
 
     def _delete(self, item: Any) -> Any:
         """Remove an item that is present. Return the equal object that the set held."""
         if self._index is None and len(self) > MAX_UNINDEXED:
-            self._index = SetIndex(_unordered(self), len(self))
+            self._index = SetIndex(unordered(self), len(self))
         if self._index is None:
             (stored,) = filter({item}.__contains__, set.__iter__(self))
         else:
