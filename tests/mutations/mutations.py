@@ -43,6 +43,7 @@ from .standing import STANDING
 from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
 from .tenures import TENURES
+from .transactions import TRANSACTIONS
 from .typed_machines import TYPED_MACHINES
 from .untrusted import UNTRUSTED
 from .upgrades import UPGRADES
@@ -433,6 +434,7 @@ MUTATIONS = (
     *QUEUES,
     *SCHEDULES,
     *TYPED_MACHINES,
+    *TRANSACTIONS,
     *EMBEDDED,
     *GATEWAY,
     *COMMAND_LINE,
