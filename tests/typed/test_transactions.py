@@ -316,6 +316,24 @@ def test_only_the_state_after_a_command_must_fit(bodies):
         assert saved(shop) == saved(restored)
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        "self.whole.extend(each for each in [1, 1, 2] if each not in self.whole)",
+        "self.queue.extendleft(Order(len(self.queue)) for _ in range(3))",
+        "self.visits.update((name, self.visits.get(name, 0) + 1) for name in 'aab')",
+    ],
+)
+def test_generator_sees_the_items_that_it_has_added(body):
+    shop, plain = Shop(), Shop()
+    plain.__quorate__.use_level(7)
+
+    run(shop, body)
+    run(plain, body)
+
+    assert (shop.whole, shop.queue, shop.visits) == (plain.whole, plain.queue, plain.visits)
+
+
 def test_stored_constant_is_copied():
     shop, constant = Shop(), [1]
 

@@ -7,7 +7,7 @@ small one. A large dict instead defers its deletions until the commit; see `defe
 from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import chain
 from typing import Any, ClassVar
 
@@ -101,7 +101,8 @@ class _Dict(Journaled):
         return self
 
     def update(self: Any, other: Any = (), /, **more: Any) -> None:
-        for key, value in dict(other, **more).items():
+        pairs = other if isinstance(other, Iterator) else dict(other).items()  # an iterator may read this dict
+        for key, value in chain(pairs, more.items()):
             self[key] = value
 
     def setdefault(self: Any, key: Any, default: Any = None) -> Any:

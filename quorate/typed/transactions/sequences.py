@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 import heapq
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from importlib.util import module_from_spec
 from itertools import islice
@@ -88,6 +88,10 @@ class _Sequence(Journaled):
         self._base.append(self, item)
 
     def extend(self: Any, items: Iterable[Any], /) -> None:
+        if isinstance(items, Iterator):  # it may read this sequence, and must then see the items so far
+            for item in items:
+                self.append(item)
+            return
         items = list(items)
         self._replacing(len(self), len(self), items)
         self._base.extend(self, items)
@@ -235,9 +239,8 @@ class JournaledDeque(_Sequence, deque[Any]):  # type: ignore[misc]
         deque.appendleft(self, item)
 
     def extendleft(self, items: Iterable[Any], /) -> None:
-        items = list(items)
-        self._replacing(0, 0, items)
-        deque.extendleft(self, items)
+        for item in list(items) if items is self else items:
+            self.appendleft(item)
 
     def pop(self) -> Any:  # type: ignore[override]
         self._removing(-1)
