@@ -334,6 +334,30 @@ def test_generator_sees_the_items_that_it_has_added(body):
     assert (shop.whole, shop.queue, shop.visits) == (plain.whole, plain.queue, plain.visits)
 
 
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda self, at: self.labels.add(str(at)),
+        lambda self, at: self.labels.pop(),
+        lambda self, at: self.recent.pop(at),
+        lambda self, at: heapq.heappush(self.heap, (-at, "")),
+    ],
+)
+def test_command_that_runs_out_of_stack_inside_a_container_is_undone(change):
+    def visit(self, at=0):
+        change(self, at)
+        visit(self, at + 1)
+
+    shop = Shop()
+    run(shop, "self.recent = OrderedDict.fromkeys(range(5000), 0); self.labels = {f'x{at}' for at in self.recent}")
+    before = saved(shop)
+
+    with pytest.raises(CommandFailed):
+        run(shop, visit)
+
+    assert saved(shop) == before
+
+
 def test_stored_constant_is_copied():
     shop, constant = Shop(), [1]
 

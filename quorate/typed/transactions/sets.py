@@ -84,11 +84,11 @@ class SortedSet(set[Any]):
 
     def _insert(self, item: Any) -> None:
         """Add an item that is absent."""
+        if self._index is not None:
+            self._index.insert(item)  # first, so that a `RecursionError` in it changes nothing
         set.add(self, item)
         self._changes += 1
-        if self._index is not None:
-            self._index.insert(item)
-        elif len(self) > MAX_UNINDEXED:
+        if self._index is None and len(self) > MAX_UNINDEXED:
             self._index = SetIndex(unordered(self), len(self))
 
     def _delete(self, item: Any) -> Any:
