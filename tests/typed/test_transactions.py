@@ -412,7 +412,8 @@ def test_command_never_pauses_with_its_entry_half_applied():
     with pytest.raises(CommandFailed):  # finding out that the list is still in the state takes a pass over all of it
         run(shop, "self.shelves['0'].append('a word'); del self.shelves['1']")
 
-    assert not list(steps(lambda: run(shop, "self.total += 1"), lambda: lambda: True, 20))
+    body = "self.total += 1; self.labels = set(map(str, range(3000)))"
+    assert not list(steps(lambda: run(shop, body), lambda: lambda: True, 20))
 
 
 @pytest.mark.filterwarnings("ignore:Pydantic serializer")

@@ -11,6 +11,7 @@ from typing import Any
 
 from quorate.actors.runtime.slices import can_pause, in_runs, pause
 
+from .journal import current
 from .set_order import Key, can_change, sort_key
 
 _MAX_UNSLICED = 2000  # items
@@ -29,7 +30,12 @@ def in_order(items: Iterable[Any]) -> list[Any]:
 
 def paced_if_long(items: Iterable[Any]) -> Iterable[Any]:
     """Return the items; those of a long list with a pause after each run."""
-    return chain.from_iterable(in_runs(items)) if type(items) is list and len(items) > _MAX_UNSLICED else items
+    return chain.from_iterable(in_runs(items)) if type(items) is list and _needs_slices(len(items)) else items
+
+
+def _needs_slices(count: int) -> bool:
+    """A call never pauses, since others would see its state half changed."""
+    return count > _MAX_UNSLICED and can_pause() and current.get() is None
 
 
 def _natural_type(items: Iterable[Any]) -> Any:
@@ -54,7 +60,7 @@ class SetIndex:
         """Sort `count` items. If they are many, this may pause."""
         self._mutable: dict[Any, Any] = {}  # items whose keys can change, which are sorted for each iteration
         self._blocks: list[list[Any]] = []  # none is empty
-        if count > _MAX_UNSLICED and can_pause():
+        if _needs_slices(count):
             self._fill_in_slices(items)
             return
         listed = list(items)
