@@ -358,6 +358,19 @@ def test_command_that_runs_out_of_stack_inside_a_container_is_undone(change):
     assert saved(shop) == before
 
 
+@pytest.mark.parametrize("large", ["self.counts[0]", "self.recent"])
+def test_large_dict_can_be_printed_in_a_loop_over_it(large):
+    shop = Shop()
+    run(shop, f"{large}.update(dict.fromkeys(range(300), 0))")
+
+    run(
+        shop,
+        f"large = {large}; del large[0]\nfor _ in large: assert repr(large) == repr(large.copy()) and large != dict()",
+    )
+
+    assert 0 not in eval(large, {"self": shop})
+
+
 def test_stored_constant_is_copied():
     shop, constant = Shop(), [1]
 

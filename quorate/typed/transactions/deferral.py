@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import abc
 from collections.abc import Callable, Iterator
+from copy import copy
 from itertools import chain, filterfalse, repeat
 from typing import Any, ClassVar
 
@@ -69,10 +70,12 @@ class Deferral:
         self.appended[key] = self.appended.pop(key, False)
 
 
-def _on_whole_storage(name: str) -> Callable[..., Any]:
+def _on_copy(name: str) -> Callable[..., Any]:
+    """Carrying out the deletions instead would break a running loop, perhaps only where a logger shows the dict."""
+
     def method(self: Any, /, *args: Any) -> Any:
-        self._stop_deferring()
-        return getattr(super(Deferring, self) if isinstance(self, Deferring) else self, name)(*args)
+        plain, *others = [copy(each) if isinstance(each, Deferring) else each for each in (self, *args)]
+        return getattr(plain, name)(*others)
 
     return method
 
@@ -111,10 +114,10 @@ class Deferring:
             return stored
         return chain(reversed(deferral.appended), filterfalse(deferral.hidden.__contains__, stored))
 
-    __eq__ = _on_whole_storage("__eq__")
-    __ne__ = _on_whole_storage("__ne__")
-    __repr__ = _on_whole_storage("__repr__")
-    copy = _on_whole_storage("copy")
+    __eq__ = _on_copy("__eq__")
+    __ne__ = _on_copy("__ne__")
+    __repr__ = _on_copy("__repr__")
+    copy = _on_copy("copy")
 
 
 def _limited(mapping: Any) -> Deferral | None:
