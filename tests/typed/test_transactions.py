@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, tzinfo
-from functools import cache
+from functools import cache, cached_property
 from itertools import count
 from typing import Any, Literal, TypedDict
 
@@ -31,6 +31,10 @@ pytestmark = pytest.mark.contract("T2")
 class Order:
     cents: int = 0
     tags: list[str] = field(default_factory=list)
+
+    @cached_property
+    def tax(self):
+        return self.cents // 5
 
 
 @dataclass(eq=False)
@@ -295,6 +299,8 @@ RIGHT = [
     "Order().cents = 'never stored'",
     "self.shelves.pop('a').append('left the state')",
     "self.orders.pop('a').tags.append(1)",
+    "self.orders.pop('a').cents = 0.5",
+    "self.total = self.orders.pop('a').tax",
     "tags = self.orders['a'].tags; self.orders['a'].tags = []; tags.append(1)",
     "items = self.cart.items; self.cart.items = {}; items[1] = 'a'",
     "self.head = Node([1]);; marks = self.head.marks; self.head.marks = None; marks.append('a')",

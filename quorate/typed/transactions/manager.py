@@ -103,8 +103,14 @@ class Transaction(Journal):
         if not has_same_fields:
             self._admit_fields(admission)
         for record, values in self.records.values():
-            if values is not None:
-                manager.admit_record(record, values, admission)
+            try:
+                if values is not None:
+                    manager.admit_record(record, values, admission)
+            except Unsavable:
+                if not self._may_have_removed(record):
+                    raise
+                manager.check_whole(self._fields, admission)
+                return
         for container, changes in self.unchecked.values():
             try:
                 container._rule.admit_changes(container, changes, admission)
@@ -125,8 +131,8 @@ class Transaction(Journal):
             if value is not before[name]:
                 manager.admit_field(fields, name, admission)
 
-    def _may_have_removed(self, container: Any) -> bool:
-        """Whether a container may have left the state, alone or inside something else that was replaced or removed."""
+    def _may_have_removed(self, changed: Any) -> bool:
+        """Whether an object may have left the state, alone or inside something else that was replaced or removed."""
         records = self._manager.specification.records
         removed = [value for name, value in self._before.items() if self._fields[name] is not value]
         for step in self.steps[1:]:
@@ -137,7 +143,7 @@ class Transaction(Journal):
             else:
                 removed += step[2:]
         reached = list(islice(reached_from(removed, records), MAX_SEARCHED))
-        return len(reached) == MAX_SEARCHED or any(value is container for value in reached)
+        return len(reached) == MAX_SEARCHED or any(value is changed for value in reached)
 
 
 def _put_back_rules(rebound: list[tuple[Any, Any]]) -> None:
