@@ -43,6 +43,11 @@ class Node:
     next: "Node | None" = None
 
 
+@dataclass
+class Parcel:
+    node: Node
+
+
 class Cart(BaseModel):
     items: dict[int, int] = {}
     note: str = ""
@@ -87,6 +92,14 @@ class Shop(Machine):
     @command
     def link(self, node: Node) -> None:
         node.next.next.next, self.head = self.head, node
+
+    @command
+    def charge(self, order: Order) -> None:
+        self.total += order.tax
+
+    @command
+    def deliver(self, parcel: Parcel) -> None:
+        self.head = parcel.node
 
     @command
     def later(self) -> None:
@@ -377,6 +390,25 @@ def test_large_dict_can_be_printed_in_a_loop_over_it(large):
     assert 0 not in eval(large, {"self": shop})
 
 
+def test_argument_that_is_not_stored_need_not_fit():
+    shop = Shop()
+
+    do(shop, "charge", Order(10))
+
+    assert shop.total == 2
+
+
+def test_argument_that_is_linked_to_the_state_costs_no_pass_over_it(large_shop):
+    tracemalloc.start()
+    try:
+        do(large_shop, "link", Node(None, Node(None, Node())))
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert peak_bytes < 30_000
+
+
 def test_stored_constant_is_copied():
     shop, constant = Shop(), [1]
 
@@ -386,9 +418,10 @@ def test_stored_constant_is_copied():
     assert (constant, shop.shelves["c"]) == ([1], [1, 2])
 
 
-def test_containers_deep_in_an_argument_are_journaled():
+@pytest.mark.parametrize(("name", "wrap"), [("link", lambda node: node), ("deliver", Parcel)])
+def test_containers_deep_in_an_argument_are_journaled(name, wrap):
     shop = Shop()
-    do(shop, "link", Node(None, Node(None, Node([1]))))
+    do(shop, name, wrap(Node(None, Node(None, Node([1])))))
 
     with pytest.raises(Refused):
         run(shop, "self.head.next.next.marks.clear(); raise Refused('no')")

@@ -14,6 +14,7 @@ from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.native_threads import original
 from quorate.actors.runtime.slices import can_pause, holding, without_pauses
 
+from ..containers import PLAIN
 from ..encoding import Misfit, Unacceptable
 from ..records import Tuples
 from .barriers import add_barrier
@@ -51,13 +52,15 @@ def eagerly(run: Callable[..., T], *arguments: Any) -> T:
 class Transaction(Journal):
     """A command or an alarm that is running. Leaving the context undoes it, unless it has been committed."""
 
-    __slots__ = ("_arguments", "_before", "_fields", "_manager", "_token")
+    __slots__ = ("_before", "_fields", "_manager", "_token")
 
     def __init__(self, manager: Transactions, fields: dict[str, Any], arguments: Sequence[Any]) -> None:
         super().__init__()
         self._manager = manager
         self._fields = fields
-        self._arguments = arguments
+        records = manager.specification.records
+        if records and not PLAIN.issuperset(map(type, arguments)):  # now, before the call links them to the state
+            self.records = {id(each): (each, None) for each in reached_from(arguments) if type(each) in records}
         self._before = fields.copy()
         self.log((_put_back_fields, fields, self._before))
         self._token: Any = current.set(self)
@@ -93,11 +96,9 @@ class Transaction(Journal):
 
     def _admit(self, has_same_fields: bool) -> None:
         manager = self._manager
-        own = manager.specification
         new = set()
-        if own.has_links:
+        if manager.specification.has_links:
             new = {key for key, (_, values) in self.records.items() if values is None}
-            new |= set(map(id, reached_from(self._arguments, own.records)))
         admission = Admission(is_strict=True, new=new)
         self.log((_put_back_rules, admission.rebound))
         if not has_same_fields:
@@ -137,12 +138,12 @@ class Transaction(Journal):
         removed = [value for name, value in self._before.items() if self._fields[name] is not value]
         for step in self.steps[1:]:
             if len(step) > 2 and type(step[1]) in records:  # its step may have saved all fields, changed or not
-                kept = set(map(id, contents_of(step[1], records)))
-                saved = contents_of(step[2], records) or step[3:]
+                kept = set(map(id, contents_of(step[1])))
+                saved = contents_of(step[2]) or step[3:]
                 removed += [value for value in saved if id(value) not in kept]
             else:
                 removed += step[2:]
-        reached = list(islice(reached_from(removed, records), MAX_SEARCHED))
+        reached = list(islice(reached_from(removed), MAX_SEARCHED))
         return len(reached) == MAX_SEARCHED or any(value is changed for value in reached)
 
 

@@ -11,7 +11,8 @@ from __future__ import annotations
 import sys
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import fields, is_dataclass, replace
+from functools import lru_cache
 from itertools import chain, repeat
 from operator import attrgetter, is_
 from typing import Any
@@ -621,16 +622,24 @@ def _relevant(kind: Kind, place: _Place) -> _Place:
     return depth if nests else 0, is_certain or (isinstance(kind, Record) and kind.is_mutable)
 
 
-def contents_of(value: Any, records: dict[type, Record]) -> Iterable[Any]:
+def contents_of(value: Any) -> Iterable[Any]:
     """Return what a record or a container holds."""
-    if (kind := records.get(type(value))) is not None:
-        return [getattr(value, field.attribute, None) for field in kind.fields]
+    if names := _field_names(type(value)):
+        return [getattr(value, name, None) for name in names]
     if isinstance(value, dict):
         return chain.from_iterable(value.items())
     return value if isinstance(value, list | tuple | deque | set | frozenset) else ()
 
 
-def reached_from(values: Iterable[Any], records: dict[type, Record]) -> Iterator[Any]:
+@lru_cache(maxsize=1024)
+def _field_names(cls: Any) -> tuple[str, ...]:
+    """A class that only arguments use may hold records of the state, so this does not ask the specification."""
+    if is_dataclass(cls):
+        return tuple(field.name for field in fields(cls))
+    return tuple(cls.model_fields) if hasattr(cls, "__pydantic_fields_set__") else ()
+
+
+def reached_from(values: Iterable[Any]) -> Iterator[Any]:
     """Yield some values and all that they hold, at any depth. Each is looked into once."""
     seen = set()
     pending = [iter(values)]
@@ -639,4 +648,4 @@ def reached_from(values: Iterable[Any], records: dict[type, Record]) -> Iterator
             yield value
             if type(value) not in PLAIN and id(value) not in seen:
                 seen.add(id(value))
-                pending.append(iter(contents_of(value, records)))
+                pending.append(iter(contents_of(value)))
