@@ -10,6 +10,7 @@ from collections import abc
 from collections.abc import Callable, Iterator
 from copy import copy
 from itertools import chain, filterfalse, repeat
+from operator import eq, ne
 from typing import Any, ClassVar
 
 from .journal import current
@@ -70,12 +71,11 @@ class Deferral:
         self.appended[key] = self.appended.pop(key, False)
 
 
-def _on_copy(name: str) -> Callable[..., Any]:
+def _on_copy(function: Callable[..., Any]) -> Callable[..., Any]:
     """Carrying out the deletions instead would break a running loop, perhaps only where a logger shows the dict."""
 
-    def method(self: Any, /, *args: Any) -> Any:
-        plain, *others = [copy(each) if isinstance(each, Deferring) else each for each in (self, *args)]
-        return getattr(plain, name)(*others)
+    def method(*operands: Any) -> Any:
+        return function(*[copy(each) if isinstance(each, Deferring) else each for each in operands])
 
     return method
 
@@ -114,10 +114,10 @@ class Deferring:
             return stored
         return chain(reversed(deferral.appended), filterfalse(deferral.hidden.__contains__, stored))
 
-    __eq__ = _on_copy("__eq__")
-    __ne__ = _on_copy("__ne__")
-    __repr__ = _on_copy("__repr__")
-    copy = _on_copy("copy")
+    __eq__ = _on_copy(eq)
+    __ne__ = _on_copy(ne)
+    __repr__ = _on_copy(repr)
+    copy = _on_copy(lambda plain: plain)
 
 
 def _limited(mapping: Any) -> Deferral | None:
