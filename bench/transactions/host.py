@@ -166,8 +166,12 @@ class Shop(Machine):
             self.orders.clear()
         elif work == "sort a list":
             shelf.row.sort()
+        elif work == "clear a list":
+            shelf.row.clear()
+        elif work == "clear a deque":
+            shelf.queue.clear()
         else:
-            {"clear a list": shelf.row, "clear a deque": shelf.queue, "clear a set": shelf.free}[work].clear()
+            shelf.free.clear()
 
 
 class MemberHost:
