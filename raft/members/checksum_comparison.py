@@ -83,16 +83,16 @@ class _Audit:
             full: the members that have a state.
             is_complete: whether no further replay is to be expected.
         """
-        replays = [self.replays[one] for one in full if one in self.replays]
-        for table in replays:
-            if table and 2 * replays.count(table) > len(full):
-                if table in self.states.values():
+        replayed = [self.replays[one] for one in full if one in self.replays]
+        for table in replayed:
+            if table and 2 * replayed.count(table) > len(full):
+                if table in [self.states.get(one) for one in full]:
                     return table
                 return b"" if is_complete else None
-        if not (is_complete and 2 * len(replays) > len(full)):
+        if not (is_complete and 2 * len(replayed) > len(full)):
             return None
         # No majority of replays agrees. That of the states decides, if a replay confirms it or none was possible.
-        return self.usual if self.usual in replays or not any(replays) else b""
+        return self.usual if self.usual in replayed or not any(replayed) else b""
 
 
 class ChecksumComparison:

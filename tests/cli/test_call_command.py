@@ -102,7 +102,7 @@ def test_errors_have_the_usual_exit_codes(serve):
     assert "not valid JSON" in shell("call", "show", "--arguments", "{", code=2)
     assert "must be an object" in shell("call", "show", "--arguments", "[]", code=2)
     assert shell.json("call", "refuse", code=5) == {"ok": False, "error": "Busy", "message": "try later"}
-    assert shell.json("call", "crash", code=4)["error"] == "CommandFailed"
+    assert shell.json("call", "crash", code=5)["error"] == "CommandFailed"
 
 
 @pytest.mark.contract("T7")
