@@ -155,6 +155,17 @@ def test_copies_and_derived_sets_are_sorted(cls, base, count):
 
 
 @pytest.mark.parametrize("cls", [SortedSet, SortedFrozenSet])
+@pytest.mark.parametrize("operation", [operator.or_, operator.and_, operator.sub, operator.xor])
+def test_result_of_an_operator_with_a_view_of_a_dict_is_sorted(cls, operation):
+    keys = dict.fromkeys("acegikmxyz").keys()
+
+    derived = operation(cls("abcdefghijklmn"), keys)
+
+    assert type(derived) is SortedSet
+    assert list(derived) == sorted(operation(set("abcdefghijklmn"), keys))
+
+
+@pytest.mark.parametrize("cls", [SortedSet, SortedFrozenSet])
 def test_builtins_see_the_order(cls):
     letters = "abcdefghijkl"
     ours = cls(letters)

@@ -6,7 +6,7 @@ sorted whenever it is iterated. A large one has an index.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView
 from typing import Any, Self
 
 from .set_index import SetIndex, in_order, paced_if_long
@@ -20,7 +20,9 @@ def _derived(operation: Callable[..., Any]) -> Callable[..., Any]:
     def method(self: Any, *others: Any) -> Any:
         plain = operation(self, *others)
         if plain is NotImplemented:
-            return plain
+            if not isinstance(others[0], KeysView | ItemsView):
+                return plain
+            plain = set(operation(self, set(others[0])))  # the view's own operator would return a plain set
         if isinstance(plain, frozenset):
             frozen = frozenset.__new__(SortedFrozenSet, plain)
             frozen._index = None
