@@ -409,6 +409,15 @@ def test_argument_that_is_linked_to_the_state_costs_no_pass_over_it(large_shop):
     assert peak_bytes < 30_000
 
 
+def test_items_of_a_large_dict_contain_only_pairs():
+    shop = Shop()
+    run(shop, "self.counts[0] = dict.fromkeys(range(300), 0)")
+
+    found = run(shop, lambda self: [each in self.counts[0].items() for each in [(1, 0), [1, 0], (1, 0, 0), 1]])
+
+    assert found == [True, False, False, False]
+
+
 def test_stored_constant_is_copied():
     shop, constant = Shop(), [1]
 

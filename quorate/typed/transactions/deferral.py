@@ -176,7 +176,8 @@ class Items(_View, abc.ItemsView[Any, Any]):
     _method = "items"
 
     def __contains__(self, item: Any) -> bool:
-        return item[0] in self._mapping and super().__contains__(item)  # which would add a key to a `defaultdict`
+        is_pair = isinstance(item, tuple) and len(item) == 2
+        return is_pair and item[0] in self._mapping and super().__contains__(item)  # which would call `__missing__`
 
     def _at(self, keys: Iterator[Any]) -> Iterator[Any]:
         mapping = self._mapping
