@@ -624,7 +624,8 @@ def _relevant(kind: Kind, place: _Place) -> _Place:
 
 def contents_of(value: Any) -> Iterable[Any]:
     """Return what a record or a container holds."""
-    if names := _field_names(type(value)):
+    cls: Any = type(value)
+    if names := _field_names(cls):
         return [getattr(value, name, None) for name in names]
     if isinstance(value, dict):
         return chain.from_iterable(value.items())
