@@ -30,6 +30,11 @@ _page = processes.page_wiped_on_fork()
 _cached_pid = memoryview(_page or bytes(4)).cast("i")  # 0 unless known; a system call would slow local reads by a fifth
 
 
+def own_pid() -> int:
+    """Like `os.getpid`, but usually without a system call."""
+    return _cached_pid[0] or os.getpid()
+
+
 def this_process() -> object:
     """Return a token that identifies this process. It differs after a fork, and the hooks have run by then."""
     if getattr(_thread, "pid", None) != (_cached_pid[0] or os.getpid()):

@@ -13,13 +13,13 @@ import gc
 import sys
 from collections import deque
 from collections.abc import Callable, Collection
-from types import BuiltinFunctionType
+from types import BuiltinFunctionType, MethodType
 from typing import Any
 
 from .heap import has_frozen_objects
 
 Function = Callable[..., Any]
-Choose = Callable[[Any], Function]
+Choose = Callable[..., Function]
 
 _WORD_BYTES = ctypes.sizeof(ctypes.c_void_p)
 _HEADER_BYTES = object.__basicsize__
@@ -47,12 +47,12 @@ def intercept(function: Any, wrap: Callable[[Function], Function]) -> None:
 
 
 def on_call(function: Any, choose: Choose) -> None:
-    """Like `intercept`, but ask `choose(original)` for the replacement before each call.
+    """Like `intercept`, but ask `choose(original, function)` for the replacement before each call.
 
     If it returns the original, the call's tracebacks and warnings show no extra frame.
     """
     original = _copy(function)
-    _set_class(function, _subclass(function, property(lambda _: choose(original))))
+    _set_class(function, _subclass(function, property(MethodType(choose, original))))
 
 
 def on_class_method_call(cls: type, name: str, choose: Choose, existing: list[Any]) -> None:

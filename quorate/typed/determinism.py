@@ -287,7 +287,7 @@ def _noting(
 ) -> Choose:
     running = _running.get  # the host's last finalizers run when this module's globals are gone
 
-    def choose(original: Function) -> Function:
+    def choose(original: Function, _: object = None) -> Function:
         guard = running()
         return original if guard is None else partial(call, guard, original)
 

@@ -239,8 +239,7 @@ class Replica:
     def _run_command(self, machine: Replicated, shape: Shape, arguments: list[Any]) -> bytes:
         declared = shape.declared
         self.checksums.command = declared.stored_name
-        self.prepare(machine)
-        with self.transactions.begin(vars(machine), arguments) as transaction:
+        with self.transactions.begin(vars(machine), arguments, self._carried) as transaction:
             try:
                 if self.quota.full_bytes and self.level >= RELEASE_LEVEL:
                     self.quota.admit(machine.name, declared.mark.frees)
@@ -315,9 +314,8 @@ class Replica:
             self.schema.use(stored)
         method = getattr(machine, name)
         self.checksums.has_run = True
-        self.prepare(machine)
         try:
-            with self.transactions.begin(vars(machine), args) as transaction:
+            with self.transactions.begin(vars(machine), args, self._carried) as transaction:
                 with self.guard:
                     method(*args)
                 transaction.commit()

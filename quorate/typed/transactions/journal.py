@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
-from itertools import chain, islice
+from itertools import chain, islice, repeat
 from typing import Any, ClassVar, TypeVar
 
 T = TypeVar("T")
@@ -66,7 +66,7 @@ def stable(items: Any) -> Iterable[Any]:
 
     A query may change the collection during a pause. Its rollback restores the order, but breaks iterators.
     """
-    return list(items) if len(items) <= _FEW_ITEMS else chain.from_iterable(_stable_runs(items))
+    return _handed_over(list(items)) if len(items) <= _FEW_ITEMS else chain.from_iterable(_stable_runs(items))
 
 
 def _stable_runs(items: Iterable[T]) -> Iterator[Iterable[T]]:
@@ -74,8 +74,14 @@ def _stable_runs(items: Iterable[T]) -> Iterator[Iterable[T]]:
     remaining = iter(items)
     count = 0
     while run := list(islice(remaining, _FEW_ITEMS)):
-        yield run
         count += len(run)
+        yield _handed_over(run)
         if Journal.rollbacks != rollbacks:
-            yield list(islice(items, count, None))
+            yield _handed_over(list(islice(items, count, None)))
             return
+
+
+def _handed_over(items: list[T]) -> Iterator[T]:
+    """Keep no reference to an item that has been yielded: snapshots find shared objects by their reference counts."""
+    items.reverse()
+    return map(list.pop, repeat(items, len(items)))

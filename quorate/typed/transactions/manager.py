@@ -69,20 +69,17 @@ class Transaction(Journal):
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._stop_logging()
+        if self._token is not None:
+            current.reset(self._token)
         if self.steps:
             self.roll_back()
         if self.has_seen_deleted:
             raise SawDeleted
 
-    def _stop_logging(self) -> None:
-        if self._token is not None:
-            current.reset(self._token)
-            self._token = None
-
     def commit(self) -> None:
         """Keep the changes; raise `Unsavable` if a snapshot could not save them."""
-        self._stop_logging()
+        current.reset(self._token)
+        self._token = None
         if self.has_seen_deleted:
             return
         fields, before = self._fields, self._before
@@ -240,10 +237,14 @@ class Containers(Enum):
     JOURNALED = auto()
 
 
+_JOURNALED = Containers.JOURNALED  # looking up a member is slow in Python 3.11
+
+
 class Transactions:
     """The transactions of one replica.
 
     Attributes:
+        are_on: whether the feature level makes commands transactions.
         lock: hold it to read the state outside a call, because a query in another thread may have changed it.
         writers: the number of running queries that have changed something.
         writes: the number of queries that have ever changed something.
@@ -251,6 +252,7 @@ class Transactions:
 
     def __init__(self, specification: Specification) -> None:
         self.specification = specification
+        self.are_on = True
         self.containers = Containers.MIXED
         self.lock: Any = original("_thread", "RLock")()
         self.writers = 0
@@ -266,14 +268,10 @@ class Transactions:
         copy.turn(self.are_on)
         return copy
 
-    @property
-    def are_on(self) -> bool:
-        """Whether the feature level makes commands transactions."""
-        return self.containers is not Containers.PLAIN
-
     def turn(self, is_on: bool) -> None:
         """Follow the feature level. It only falls while the state is still unused, or is about to be replaced."""
         if is_on != self.are_on:
+            self.are_on = is_on
             self.containers = Containers.MIXED if is_on else Containers.PLAIN
 
     def note_outside_change(self) -> None:
@@ -281,9 +279,13 @@ class Transactions:
         if self.containers is Containers.JOURNALED:
             self.containers = Containers.MIXED
 
-    def begin(self, fields: dict[str, Any], arguments: Sequence[Any]) -> Transaction | _Untracked:
+    def begin(self, fields: dict[str, Any], arguments: Sequence[Any], carried: Carried) -> Transaction | _Untracked:
         """Return the context in which a command or an alarm runs."""
-        return _UNTRACKED if self.containers is Containers.PLAIN else Transaction(self, fields, arguments)
+        if self.containers is not _JOURNALED:
+            if not self.are_on:
+                return _UNTRACKED
+            self.prepare(fields, carried, may_pause=False)
+        return Transaction(self, fields, arguments)
 
     def prepare(self, fields: dict[str, Any], carried: Carried, may_pause: bool) -> None:
         """Make all containers journaled, if that is due."""

@@ -109,6 +109,7 @@ class Rule:
     Attributes:
         types: the classes whose instances need no further look.
         classes: the classes of the values that have contents.
+        has_containers: whether a value may be, or hold, something that must be replaced.
     """
 
     classes = _NO_TYPES
@@ -117,6 +118,7 @@ class Rule:
         self.kind = kind
         self.text = kind.text
         self.types = kind.types
+        self.has_containers = any(not IN_STATE.keys().isdisjoint(_classes_of(each)) for each in reachable([kind]))
 
     def admit(self, value: Any, admission: Admission) -> Any:
         """Return what to store in place of a value; raise `Misfit` if a snapshot could not save it."""
@@ -128,7 +130,7 @@ class Rule:
 
     def admit_in_bulk(self, values: list[Any], admission: Admission, holders: int) -> list[Any] | None:
         """Admit many values quickly; return None if they need `admit`."""
-        if not admission.is_strict and not self.classes:
+        if not (admission.is_strict or self.has_containers):
             return values
         return None
 
@@ -296,7 +298,7 @@ class RecordRule(Rule):
             self._record.check_attributes(values)
         try:
             for name, rule in zip(self._names, self._inner_rules(), strict=True):
-                if admission.is_strict or rule.classes:
+                if admission.is_strict or rule.has_containers:
                     self._admit_column(values, name, rule, admission)
         except (AttributeError, Misfit):
             return None  # `admit` names the field
@@ -423,7 +425,7 @@ class SequenceRule(ContainerRule):
             raise Misfit(f"{self.text} without maxlen, which would be lost", value)
 
     def admit_contents(self, container: Any, admission: Admission, holders: int = 1) -> None:
-        if not (admission.is_strict or self._item.classes):
+        if not (admission.is_strict or self._item.has_containers):
             return
         items = stable(container) if isinstance(container, deque) else container  # a list's iterator only counts
         start = 0
@@ -455,10 +457,10 @@ class SetRule(ContainerRule):
         self._item = item
 
     def _copy(self, value: Any) -> Any:
-        return super()._copy(as_keys(list(value)) if self._item.classes else value)
+        return super()._copy(as_keys(list(value)) if self._item.has_containers else value)
 
     def admit_contents(self, container: Any, admission: Admission, holders: int = 1) -> None:
-        if admission.is_strict or self._item.classes:
+        if admission.is_strict or self._item.has_containers:
             for run in in_runs(stable(container), MAX_RUN_ITEMS):
                 admission.admit_all(self._item, run)
 
@@ -478,7 +480,7 @@ class DictRule(ContainerRule):
         self._has_factory = cls is defaultdict
 
     def _copy(self, value: Any) -> Any:
-        if self._key.classes and not all(as_key(key) is key for key in value):
+        if self._key.has_containers and not all(as_key(key) is key for key in value):
             items = [(as_key(key), item) for key, item in value.items()]
             value = value.copy()
             value.clear()
@@ -502,7 +504,7 @@ class DictRule(ContainerRule):
                     dict.__setitem__(container, key, admitted)
 
     def admit_contents(self, container: Any, admission: Admission, holders: int = 1) -> None:
-        if not (admission.is_strict or self._key.classes or self._item.classes):
+        if not (admission.is_strict or self._key.has_containers or self._item.has_containers):
             return
         for pairs in in_runs(stable(container.items()), MAX_RUN_ITEMS):
             keys, items = map(list, zip(*pairs, strict=True))
