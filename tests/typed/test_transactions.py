@@ -418,6 +418,16 @@ def test_items_of_a_large_dict_contain_only_pairs():
     assert found == [True, False, False, False]
 
 
+def test_record_cannot_change_its_class():
+    shop = Shop()
+
+    with pytest.raises(CommandFailed):
+        run(shop, "self.orders['a'].__class__ = Node")
+
+    assert "store a new record instead" in shop.__quorate__.last_failure
+    assert type(shop.orders["a"]) is Order
+
+
 def test_stored_constant_is_copied():
     shop, constant = Shop(), [1]
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Sequence
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Any
 
 from quorate.system.interposition import set_on_type
@@ -37,13 +37,13 @@ def getter(names: Sequence[str]) -> Callable[[Any], tuple[Any, ...]]:
 
 def add_barrier(cls: type, fields: dict[str, frozenset[type]]) -> None:
     """Give a record class its barrier, unless it has one. Each field maps to the types that need no check there."""
-    barrier = _Barrier(cls, fields)
+    barrier = (_ModelBarrier if hasattr(cls, _FIELDS_SET) else _Barrier)(cls, fields)
     if _barriers.setdefault(cls, barrier) is not barrier:
         return
     type.__setattr__(cls, "__setattr__", barrier.setter())
     type.__setattr__(cls, "__delattr__", barrier.deleter())
     for name, descriptor in barrier.exposing.items():
-        set_on_type(cls, name, _Exposing(cls, descriptor))
+        set_on_type(cls, name, _Exposing(barrier, descriptor))
 
 
 def _save(journal: Journal, record: Any, is_whole: bool) -> None:
@@ -52,24 +52,21 @@ def _save(journal: Journal, record: Any, is_whole: bool) -> None:
 
 
 class _Barrier:
-    """Saves the instances of one class.
+    """Saves the instances of one dataclass.
 
     Attributes:
         exposing: the original descriptors through which a record's storage can be changed.
         replaced: the class's own attributes that the barrier replaces; `ABSENT` for those that it inherits.
     """
 
+    _EXPOSING: tuple[str, ...] = ("__dict__",)
+
     def __init__(self, cls: type, fields: dict[str, frozenset[type]]) -> None:
         self.cls = cls
-        self.exposing: dict[str, Any] = {}
+        self.exposing = {name: _inherited(cls, name) for name in self._EXPOSING if cls.__dictoffset__}
         self._fields = fields
         self._values = getter(list(fields))
-        self._is_model = hasattr(cls, _FIELDS_SET)
-        if cls.__dictoffset__:
-            self._dict = _inherited(cls, "__dict__")
-            self.exposing["__dict__"] = self._dict
-        if self._is_model:
-            self.exposing["model_fields_set"] = _inherited(cls, "model_fields_set")
+        self._dict: Any = self.exposing.get("__dict__")
         self.replaced = {name: vars(cls).get(name, ABSENT) for name in ("__setattr__", "__delattr__", *self.exposing)}
 
     def setter(self) -> Callable[[Any, str, Any], None]:
@@ -77,7 +74,7 @@ class _Barrier:
         cls: Any = self.cls
         original = cls.__setattr__
         for_subclass = self._for_subclass("__setattr__")
-        names = () if self._is_model else frozenset(self._fields)  # these need no whole copy
+        names = () if isinstance(self, _ModelBarrier) else frozenset(self._fields)  # these need no whole copy
         fitting = self._fields if _inherited(cls, "__setattr__") is _set else {}  # another method may change more
 
         def set_attribute(record: Any, attribute: str, value: Any, /) -> None:
@@ -86,6 +83,8 @@ class _Barrier:
                 return
             journal = journals.current.get()  # cloudpickle copies this function, and cannot copy the variable
             if journal is not None:
+                if attribute == "__class__":
+                    raise TypeError(f"a {cls.__name__} cannot change its class; store a new record instead")
                 if attribute not in names:
                     _save(journal, record, is_whole=True)
                 elif id(record) in journal.records:
@@ -135,8 +134,7 @@ class _Barrier:
                 journal.log((self._put_back_fields, record, values))
             journal.records[key] = record, values
         if is_whole and self.exposing and journal.records[key][1] is not None and key not in journal.saved:
-            given = set(getattr(record, _FIELDS_SET)) if self._is_model else None
-            journal.log((self._put_back_attributes, record, self._dict.__get__(record).copy(), given))
+            journal.log((self._put_back_attributes, record, self._dict.__get__(record).copy()))
             journal.saved.add(key)
 
     def _values_unless_new(self, record: Any) -> tuple[Any, ...] | None:
@@ -149,17 +147,32 @@ class _Barrier:
             return None
 
     def _put_back_fields(self, record: Any, values: tuple[Any, ...]) -> None:
-        if type(record) is not self.cls:
-            _set(record, "__class__", self.cls)
         for name, value in zip(self._fields, values, strict=True):
             _set(record, name, value)
 
-    def _put_back_attributes(self, record: Any, attributes: dict[str, Any], given: set[str] | None) -> None:
+    def _put_back_attributes(self, record: Any, attributes: dict[str, Any]) -> None:
         present = self._dict.__get__(record)
         present.clear()
         present.update(attributes)
-        if given is not None:
-            _set(record, _FIELDS_SET, given)
+
+
+class _ModelBarrier(_Barrier):
+    """Saves the instances of one pydantic model. Even reading one, as `model_dump` does, goes through `__dict__`."""
+
+    _EXPOSING = ("__dict__", "model_fields_set")
+
+    def save(self, journal: Journal, record: Any, is_whole: bool) -> None:
+        if id(record) in journal.records:
+            return
+        values = self._values_unless_new(record)
+        if values is not None:
+            given = set(getattr(record, _FIELDS_SET, ()))  # a model without fields may still be new
+            journal.log((self._put_back, record, self._dict.__get__(record).copy(), given))
+        journal.records[id(record)] = record, values
+
+    def _put_back(self, record: Any, attributes: dict[str, Any], given: set[str]) -> None:
+        self._put_back_attributes(record, attributes)
+        _set(record, _FIELDS_SET, given)
 
 
 def _is_blank(record: Any) -> bool:
@@ -174,14 +187,17 @@ def _inherited(cls: type, name: str) -> Any:
 class _Exposing:
     """Saves a record before an attribute hands out its storage."""
 
-    def __init__(self, cls: type, original: Any) -> None:
-        self._cls = cls
+    def __init__(self, barrier: _Barrier, original: Any) -> None:
+        self._barrier = barrier
         self._original = original
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return itemgetter(0), ([self._original],)  # a copy of the class, as by cloudpickle, has no barrier
 
     def __get__(self, record: Any, cls: type | None = None) -> Any:
         journal = journals.current.get()
-        if journal is not None and type(record) is self._cls:
-            _save(journal, record, is_whole=True)
+        if journal is not None and type(record) is self._barrier.cls:
+            self._barrier.save(journal, record, is_whole=True)
         return self._original.__get__(record, cls)
 
     def __set__(self, record: Any, value: Any) -> None:
