@@ -116,7 +116,7 @@ class Transaction(Journal):
             except Misfit as misfit:
                 name = next((name for name, value in self._fields.items() if value is container), "")
                 if container._rule.is_certain and (name or not self._may_have_removed(container)):
-                    raise _unsavable(name or f"a {container._rule.text}", misfit) from None
+                    raise _unsavable_in(container, name, misfit) from None
                 manager.check_whole(self._fields, admission)
                 return
 
@@ -151,7 +151,17 @@ def _put_back_rules(rebound: list[tuple[Any, Any]]) -> None:
 
 
 def _unsavable(what: str, misfit: Misfit) -> Unsavable:
-    return Unsavable(f"{misfit.describe(what)}, or the state could not be saved; correct the code, or the annotation")
+    return Unsavable(f"{misfit.describe(what)}; a snapshot could not save that, so correct the code or the annotation")
+
+
+def _unsavable_in(container: Any, field: str, misfit: Misfit) -> Unsavable:
+    """Name a container by its field or, if it is nested, by its type: finding its path would take a search."""
+    if field:
+        return _unsavable(field, misfit)
+    if misfit.where.startswith("[…]"):
+        misfit.where = misfit.where.removeprefix("[…]")
+        return _unsavable(f"in a {container._rule.text}, an item", misfit)
+    return _unsavable(f"a {container._rule.text}", misfit)
 
 
 def _are_same(fields: dict[str, Any], before: dict[str, Any]) -> bool:
@@ -349,7 +359,7 @@ class Transactions:
             rule.admit_contents(record, admission, before)
             admission.finish()
         except Misfit as misfit:
-            raise _unsavable(kind.text, misfit) from None
+            raise _unsavable(kind.text if misfit.where else "the state", misfit) from None
 
     def query(self, fields: dict[str, Any], run: Callable[[], bytes]) -> bytes:
         """Run a query, and undo whatever it has changed.
