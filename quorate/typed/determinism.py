@@ -176,6 +176,8 @@ class Guard:
                 source = f"{_package(frame)}.{frame.f_code.co_qualname.removeprefix('Random.')}"
         user = frames[position]
         file = "/".join(user.f_code.co_filename.replace(os.sep, "/").split("/")[-2:])
+        if position and _is_generated_init(frames[position - 1]):  # the user's line shows only the constructor
+            return f"calls {source} at {file}:{user.f_lineno}, through a default_factory"
         return f"calls {source} at {file}:{user.f_lineno}"
 
     def _log_once(self, log: Callable[..., None], problem: str) -> None:
@@ -206,6 +208,12 @@ def _is_bystander(frames: list[FrameType]) -> bool:
 
 def _is_decorator(code: CodeType) -> bool:
     return "<locals>" in code.co_qualname and code.co_flags & _FORWARDS_ARGUMENTS == _FORWARDS_ARGUMENTS
+
+
+def _is_generated_init(frame: FrameType) -> bool:
+    """Whether a frame is the constructor of a dataclass or of a pydantic model."""
+    code = frame.f_code
+    return code.co_name == "__init__" and (code.co_filename == "<string>" or _package(frame) == "pydantic")
 
 
 def _is_interruption(frames: list[FrameType]) -> bool:

@@ -162,6 +162,13 @@ def test_caller_learns_the_source_the_line_and_the_remedy(running, source, body)
     assert message.endswith("argument")
 
 
+@pytest.mark.parametrize(("source", "body"), SOURCES)
+def test_default_factory_is_named_if_the_line_shows_only_a_constructor(running, source, body):
+    constructs = body.__code__.co_names in [("Stamped",), ("Named",), ("Event",)]
+
+    assert ("through a default_factory" in failure(running(body))) == constructs
+
+
 def test_remedy_works(running):
     machine = running(lambda: (machine.now(), machine.uuid(), random.Random(machine.random()).random()))
 
