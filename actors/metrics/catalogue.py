@@ -154,7 +154,7 @@ SECTIONS = {
         Metric(
             "machine_failures_total",
             COUNTER,
-            "Commands and alarms of a typed machine that raised an exception, including those replayed at startup.",
+            "Commands and alarms of a typed machine that failed because of a bug, including those replayed at startup.",
         ),
         Metric(
             "machine_diverged_members",
