@@ -83,8 +83,8 @@ def command(method: Any = None, /, *, since: int = 1, was: str | None = None, fr
             return self.balance
 
     Annotate every argument and the result. The method may change the machine's fields. It must be deterministic, or the
-    members' states diverge: use `self.now()`, `self.uuid()` and `self.random()`, and do not depend on the order of a
-    set.
+    members' states diverge: use `self.now()`, `self.uuid()` and `self.random()`, and sort a local set before you
+    iterate over it.
 
     A command that raises is undone. To reject a call, raise `Refused`; the caller gets that exception. After any other
     exception the caller gets `CommandFailed`.
