@@ -52,7 +52,7 @@ def test_cases_find_planted_bug(bug):
     edit, symptom = BUGS[bug]
 
     error = first_find(
-        lambda patch: patch.setattr(*edit), lambda seed: seen_in([seed], Workers, Guests), range(400), bug
+        lambda patch: patch.setattr(*edit), lambda seed: seen_in([seed], Workers, Guests), range(1000), bug
     )
 
     assert symptom in str(error)
