@@ -136,7 +136,7 @@ _SETS = (
         "a small set iterates in the order of its hash table",
         "transactions/sets",
         "return self._while_unchanged(_ascending(self), self._changes)",
-        "return self._while_unchanged(_ascending(self) if self._index else iter(_unordered(self)), self._changes)",
+        "return self._while_unchanged(_ascending(self) if self._index else set.__iter__(self), self._changes)",
         "at level 8",
     ),
 )
