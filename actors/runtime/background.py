@@ -31,7 +31,7 @@ from gevent.hub import Hub
 from quorate.raft.errors import PortableError
 from quorate.system.loops import MAX_BLOCK_S
 
-from .forks import on_fork, own_pid, this_process
+from .forks import cached_pid, on_fork, this_process
 from .gevent_actor import GeventFuture
 from .guarded_loop import may_switch
 from .loop import Stop, TimedOut
@@ -366,7 +366,7 @@ _abandoned: list[_Thread] = []  # inherited from parent processes; their greenle
 
 def _running() -> _Thread:
     for thread in _current:
-        if thread.pid == own_pid():  # cheaper than `this_process`, and every call comes this way
+        if thread.pid == (cached_pid[0] or os.getpid()):  # cheaper than `this_process`, and every call comes this way
             return thread
     this_process()  # a forked child forgets the thread of its parent
     if not _current:

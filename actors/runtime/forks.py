@@ -27,17 +27,12 @@ _hooks: list[Callable[[], object]] = []
 _thread_hooks: list[Callable[[], object]] = []
 _withheld: dict[int, os.stat_result] = {}  # by descriptor
 _page = processes.page_wiped_on_fork()
-_cached_pid = memoryview(_page or bytes(4)).cast("i")  # 0 unless known; a system call would slow local reads by a fifth
-
-
-def own_pid() -> int:
-    """Like `os.getpid`, but usually without a system call."""
-    return _cached_pid[0] or os.getpid()
+cached_pid = memoryview(_page or bytes(4)).cast("i")  # 0 unless known; a system call would slow local reads by a fifth
 
 
 def this_process() -> object:
     """Return a token that identifies this process. It differs after a fork, and the hooks have run by then."""
-    if getattr(_thread, "pid", None) != (_cached_pid[0] or os.getpid()):
+    if getattr(_thread, "pid", None) != (cached_pid[0] or os.getpid()):
         _catch_up()
     return _process
 
@@ -84,7 +79,7 @@ def _catch_up() -> None:
     global _pid, _process
     pid = os.getpid()
     if _page is not None:
-        _cached_pid[0] = pid
+        cached_pid[0] = pid
     with _locks.setdefault(pid, _new_lock()):
         hooks = _thread_hooks if getattr(_thread, "pid", pid) != pid else []
         _thread.pid = pid

@@ -31,6 +31,7 @@ from starlette.types import Receive, Scope, Send
 
 from quorate import errors
 from quorate.raft.errors import PortableError
+from quorate.typed.errors import FailedHalfway
 
 MEDIA_TYPE = "application/problem+json"
 TYPE_PREFIX = "urn:quorate:problem:"
@@ -55,6 +56,7 @@ TABLE: dict[type[Exception], tuple[int, str]] = {
     errors.UnknownCommand: (404, "unknown-command"),
     errors.Refused: (409, "refused"),
     errors.CommandRefused: (409, "refused"),
+    errors.CommandFailed: (409, "command-failed"),
     errors.NotAnswerable: (409, "query-failed"),
     errors.NotANumber: (409, "not-a-number"),
     errors.StoreFull: (409, "store-full"),
@@ -65,7 +67,7 @@ TABLE: dict[type[Exception], tuple[int, str]] = {
     errors.OutcomeUnknown: (504, "outcome-unknown"),
     errors.SessionExpired: (504, "session-expired"),
     errors.TookEffect: (500, "result-unavailable"),
-    errors.CommandFailed: (500, "command-failed"),
+    FailedHalfway: (500, "command-failed"),
 }
 
 _EFFECTS: dict[int, Effect] = {500: "applied", 502: "unknown", 504: "unknown"}
@@ -86,7 +88,7 @@ _MEANINGS = {
     422: "A parameter or the body is invalid.",
     423: "The lock has another holder.",
     431: "The URL and headers are too large.",
-    500: "The command has failed, or was applied but has no result. Repeat it only if `effect` is `none`.",
+    500: "The command was applied, but there is no result. Do not repeat it.",
     502: "The gateway failed. The request may have taken effect.",
     503: "The cluster or the gateway is unavailable or overloaded. Retry only if `effect` is `none`.",
     504: "The cluster did not confirm the request. It may have taken effect, or may still do so.",
@@ -108,7 +110,7 @@ class Problem(PortableError):
     """An error response. Routes raise it; middleware sends its `response()`.
 
     Args:
-        status: the HTTP status, which determines the field `effect` unless `members` has that.
+        status: the HTTP status, which also determines the field `effect`.
         name: the last part of the problem type, such as "key-not-found".
         members: further fields of the JSON object, which RFC 9457 calls extension members.
     """
@@ -127,8 +129,6 @@ class Problem(PortableError):
         """Return the problem that reports an exception."""
         if isinstance(error, Problem):
             return error
-        if type(error) is errors.CommandFailed:
-            return cls(*TABLE[errors.CommandFailed], str(error), effect="none")
         for kind in type(error).__mro__:
             if kind in TABLE:
                 return cls(*TABLE[kind], str(error))

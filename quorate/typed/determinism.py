@@ -54,7 +54,6 @@ _SOURCES = {
 _SHARED_GENERATOR = vars(random)["_inst"]
 _CLASS_METHODS = ((datetime, "now"), (datetime, "utcnow"), (date, "today"))
 _TIME_ARGUMENTS = {"gmtime": 0, "localtime": 0, "ctime": 0, "asctime": 0, "strftime": 1}  # its position; default: now
-_CLOCKS_BY_ID = ("clock_gettime", "clock_gettime_ns")
 
 # The calls that are reported.
 _FILE_FUNCTIONS = ("open", "stat", "listdir", "scandir", "mkdir", "remove", "unlink", "rename", "replace")
@@ -279,7 +278,7 @@ def _install_once() -> None:
             on_call(function, _noting(Guard.note_host, source, unless=_is_time_zone_file))
         elif module == "time" and name in _TIME_ARGUMENTS:
             on_call(function, _noting(Guard.note_source, source, unless=partial(_has_argument, _TIME_ARGUMENTS[name])))
-        elif module == "time" and name in _CLOCKS_BY_ID:
+        elif module == "time" and name == "clock_gettime":  # members time their every step with `clock_gettime_ns`
             on_call(function, _noting(Guard.note_source, source, unless=_is_other_clock))
     for cls, name in _CLASS_METHODS:
         on_class_method_call(cls, name, _noting(Guard.note_source, f"{cls.__name__}.{name}"), functions)
@@ -287,7 +286,7 @@ def _install_once() -> None:
     for name in ("__getitem__", "__iter__"):
         on_lookup(os._Environ, name, _noting(Guard.note_host, "os.environ"))
     for name in _SOCKET_METHODS:
-        on_lookup(_socket.socket, name, _noting(Guard.note_host, f"socket.{name}"))
+        on_lookup(_socket.SocketType, name, _noting(Guard.note_host, f"socket.{name}"))
 
 
 def _noting(

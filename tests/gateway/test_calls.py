@@ -56,7 +56,7 @@ def test_machine_errors_say_whether_the_call_had_an_effect(shop, name):
     assert problem(refused) == (409, "refused", "none")
     assert (refused.json()["refusal"], refused.json()["detail"]) == ("Taken", f"{name} is taken")
     assert problem(shop.post("/v1/call/item", json={"key": "missing"})) == (409, "query-failed", "none")
-    assert problem(shop.post("/v1/call/crash")) == (500, "command-failed", "none")
+    assert problem(shop.post("/v1/call/crash")) == (409, "command-failed", "none")
 
 
 @pytest.mark.contract("N13")

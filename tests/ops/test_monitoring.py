@@ -122,8 +122,10 @@ def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
         until(lambda: all(member.status.get("feature_level", 0) >= 5 for member in members), "the level")
         prometheus = Prometheus(tmp_path / "prometheus", JOB, [member.http for member in members])
         stack.callback(prometheus.close)
-        with Process.client(endpoints) as process, pytest.raises(CommandFailed):
+        with Process.client(endpoints) as process:
             process.note(timeout=30)
+            with pytest.raises(CommandFailed):
+                process.fail(timeout=30)
 
         until(lambda: (DIVERGED, None) in prometheus.firing(), "does it fire")
         until(lambda: any(len(member.status["diverged"]) == 2 for member in members), "all but the leader")

@@ -20,6 +20,9 @@ class Till(Machine):
     @command
     def count(self) -> None:
         self.total += Path("miscounts").exists()
+
+    @command
+    def fail(self) -> None:
         raise RuntimeError("so that the members compare at once")
 """
 
@@ -42,7 +45,8 @@ class Rollout(Daemons):
     def diverge(self, id):
         """Run a command that leaves this member with another state than the others, but has the same result."""
         (self.folder / id / "miscounts").touch()
-        assert "failed with an exception" in self.shell.run("call", "count").stderr
+        self.shell("call", "count")
+        assert "it raised an exception" in self.shell.run("call", "fail").stderr
 
     def release(self, id):
         return self.members[id].status["release"]

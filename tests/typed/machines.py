@@ -51,6 +51,9 @@ class Process(Machine):
     @command
     def note(self) -> None:
         self.id = os.getpid()
+
+    @command
+    def fail(self) -> None:
         raise RuntimeError("so that the members compare at once")
 
 

@@ -14,7 +14,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.actors.runtime import background
 from quorate.actors.runtime.background import Function, Work
-from quorate.actors.runtime.forks import own_pid, this_process
+from quorate.actors.runtime.forks import cached_pid, this_process
 from quorate.actors.runtime.loop import run
 from quorate.actors.tracing.context import API
 from quorate.client.core import Call, Core, L
@@ -103,7 +103,8 @@ class BackgroundDispatcher(Dispatcher[L]):
             background.call(self.core.close)
 
     async def _request(self, request: bytes, timeout: float, is_read: bool) -> Any:
-        core = self._core_by_pid.get(own_pid()) or self.core  # a member has another in a forked child
+        # A member has another core in a forked child.
+        core = self._core_by_pid.get(cached_pid[0] or os.getpid()) or self.core
         core.check_open()
         call = BackgroundCall(core, request, timeout, is_read)
         if not await self._cross(call, timeout + LATE_S):
