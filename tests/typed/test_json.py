@@ -17,6 +17,7 @@ import pytest
 from quorate import CommandFailed, Machine, Refused, Since, UnknownCommand, WrongArgument, command, query
 from quorate.actors.errors import ResultNotKept
 from quorate.typed.json_calls import error_name
+from quorate.typed.transactions.classes import class_of
 from tests.typed import generated
 from tests.typed.json_calls import Cat, Patch, call, described, echo_machine, validator
 from tests.typed.machines import Stock
@@ -101,7 +102,7 @@ def test_each_type_has_a_json_form(annotation, value, form):
     description = described(machine)
     assert call(machine, "echo", {"value": form}) == form
     assert received == [value]
-    assert type(received[0]) is type(value)
+    assert class_of(received[0]) is type(value)  # a set arrives sorted
     assert description.request("echo", {"value": form}) == machine._typed.calls["echo"].encode((value,), {})
     validator(description).validate(form)
 
