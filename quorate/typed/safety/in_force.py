@@ -248,8 +248,12 @@ class SchemaInForce:
 
     def lacks_result_of(self, name: str) -> bool:
         """Whether a command's result may have a part that the class lacks, so that it cannot be checked."""
-        missing = self.fit.missing if self.fit and self.shape is None else ()
-        return any(name in self._commands_with(key) for key in missing if not key[0].endswith("()"))
+        return self.shape is None and bool(self.lacked_by(name))
+
+    def lacked_by(self, name: str) -> list[Key]:
+        """Return the parts of a command's types that are in force, but that the class lacks."""
+        missing = self.fit.missing if self.fit else ()
+        return sorted(key for key in missing if not key[0].endswith("()") and name in self._commands_with(key))
 
     def has_removed_from(self, before: SchemaInForce) -> bool:
         """Whether an earlier schema has a part that this one lacks, or has in another form."""

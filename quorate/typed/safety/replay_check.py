@@ -40,6 +40,7 @@ from ..releases.healing import Healing
 from ..releases.rollout import Rollout
 from .audit import Audit
 from .migration import Migration
+from .schema import COMMANDS, label
 from .second_replay import SecondReplay
 from .unsaveable import Unsaveable
 
@@ -302,7 +303,12 @@ class ReplayCheck(MachineWrapper):
     def _what_differs(self, index: int, command: str) -> str:
         """Describe a result that contradicts its note. The replica may know which part its class lacks for the call."""
         known_index, what = self._release.contradiction or (0, "")
-        return what if known_index == index else f"the result of {command or 'a call that the class rejects'}"
+        if known_index == index:
+            return what
+        if not command:
+            return "the result of a call that the class rejects"
+        lacked = ", ".join(label(key) for key in self.typed.schema.lacked_by(command) if key[0] != COMMANDS)
+        return f"the result of {command} (the class lacks {lacked})" if lacked else f"the result of {command}"
 
     @property
     def _has_skipped(self) -> bool:
