@@ -248,12 +248,15 @@ class SchemaInForce:
 
     def lacks_result_of(self, name: str) -> bool:
         """Whether a command's result may have a part that the class lacks, so that it cannot be checked."""
-        return self.shape is None and bool(self.lacked_by(name))
+        return self.shape is None and bool(self._missing_from(name))
 
-    def lacked_by(self, name: str) -> list[Key]:
-        """Return the parts of a command's types that are in force, but that the class lacks."""
+    def lacked_by(self, name: str) -> str:
+        """Name the parts of a command's types that are in force, but that the class lacks."""
+        return ", ".join(label(key) for key in sorted(self._missing_from(name)) if key[0] != COMMANDS)
+
+    def _missing_from(self, name: str) -> list[Key]:
         missing = self.fit.missing if self.fit else ()
-        return sorted(key for key in missing if not key[0].endswith("()") and name in self._commands_with(key))
+        return [key for key in missing if not key[0].endswith("()") and name in self._commands_with(key)]
 
     def has_removed_from(self, before: SchemaInForce) -> bool:
         """Whether an earlier schema has a part that this one lacks, or has in another form."""

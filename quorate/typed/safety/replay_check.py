@@ -40,7 +40,6 @@ from ..releases.healing import Healing
 from ..releases.rollout import Rollout
 from .audit import Audit
 from .migration import Migration
-from .schema import COMMANDS, label
 from .second_replay import SecondReplay
 from .unsaveable import Unsaveable
 
@@ -307,7 +306,7 @@ class ReplayCheck(MachineWrapper):
             return what
         if not command:
             return "the result of a call that the class rejects"
-        lacked = ", ".join(label(key) for key in self.typed.schema.lacked_by(command) if key[0] != COMMANDS)
+        lacked = self.typed.schema.lacked_by(command)
         return f"the result of {command} (the class lacks {lacked})" if lacked else f"the result of {command}"
 
     @property
