@@ -82,8 +82,7 @@ class Transaction(Journal):
         self._token = None
         if self.has_seen_deleted:
             return
-        fields, before = self._fields, self._before
-        has_same_fields = _are_same(fields, before)
+        has_same_fields = _are_same(self._fields, self._before)
         if self.records or self.unchecked or not has_same_fields:
             with without_pauses() if can_pause() else nullcontext():
                 self._admit(has_same_fields)
@@ -121,13 +120,14 @@ class Transaction(Journal):
                 return
 
     def _admit_fields(self, admission: Admission) -> None:
-        fields, before, manager = self._fields, self._before, self._manager
+        fields = self._fields
+        before = self._before
         for name in sorted(fields.keys() ^ before.keys()):
             problem = Unacceptable("must be a field" if name in fields else "must not be deleted")
             raise _unsavable(name, problem)
         for name, value in fields.items():
             if value is not before[name]:
-                manager.admit_field(fields, name, admission)
+                self._manager.admit_field(fields, name, admission)
 
     def _may_have_removed(self, changed: Any) -> bool:
         """Whether an object may have left the state, alone or inside something else that was replaced or removed."""
