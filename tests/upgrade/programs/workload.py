@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 import threading
+import time
 import traceback
 from itertools import count
 
@@ -21,8 +22,10 @@ QUEUES = ("shared", "old", "new")  # a process works on the first, and on the on
 
 
 def wait_for_sigterm():
+    """Sleep in short steps: if a thread that starts just then takes the signal, the main thread is not woken."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    threading.Event().wait()
+    while True:
+        time.sleep(PAUSE_S)
 
 
 class Workload:
