@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from dataclasses import dataclass, field, replace
-from functools import partial
 from heapq import heapify, heappop, heappush, merge
 from typing import Any, NamedTuple
 
@@ -220,7 +219,7 @@ class Alarms:
 
     def _log(self, alarm: Alarm) -> None:
         if (journal := current.get()) is not None:
-            journal.log((partial(self._put, alarm, self._set.get(alarm)),))
+            journal.log((Alarms._put, self, alarm, self._set.get(alarm)))
 
     def _put(self, alarm: Alarm, timer: _Timer | None) -> None:
         if timer is None:

@@ -40,7 +40,7 @@ class DefaultDicts:
         sizes: _Sizes = []
         journal = current.get()
         assert journal is not None
-        journal.log((_shrink, sizes))
+        journal.log((lambda *_: _shrink(sizes), machine, None, None))
         # Most queries look up a few keys, and should not pay for finding every nested defaultdict.
         with suppress(_NeedsDict):
             return self._by_key(machine, query, sizes)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -54,12 +53,12 @@ class WallTime:
     def random(self) -> float:
         return (int.from_bytes(self._draw()[:7]) >> 3) / (1 << 53)
 
-    def _put_back(self, seed: bytes, entries: int, draws: tuple[int, int]) -> None:
-        self.seed, self.entries, self._draws = seed, entries, draws
+    def _put_back(self, _: None, old: tuple[bytes, int, tuple[int, int]]) -> None:
+        self.seed, self.entries, self._draws = old
 
     def _draw(self) -> bytes:
         if (journal := current.get()) is not None:
-            journal.log((partial(self._put_back, self.seed, self.entries, self._draws),))
+            journal.log((WallTime._put_back, self, None, (self.seed, self.entries, self._draws)))
         if not self.seed:  # without a seed, snapshots omit `entries`, so members may differ in it and must reset it
             self.seed, self.entries = b"unseeded", 0
         # Count the draws per entry, so that a release that draws more values does not shift those of later entries.

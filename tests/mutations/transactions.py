@@ -11,15 +11,15 @@ _COMMANDS = (
     _bug(
         "a nested record keeps its changes",
         "transactions/barriers",
-        "                journal.log((self._put_back_fields, record, values))\n",
+        "                journal.log((_put_back_fields, record, self._fields, values))\n",
         "                pass\n",
         "leaves customers",
     ),
     _bug(
         "a nested list keeps what was appended",
         "transactions/sequences",
-        "            journal.log((_truncate, self, len(self)))\n",
-        "            journal.log((_truncate, self, len(self) + (self._base is list)))\n",
+        "            journal.log((_truncate, self, len(self), None))\n",
+        "            journal.log((_truncate, self, len(self) + (self._base is list), None))\n",
         "leaves customers",
     ),
     _bug(
@@ -32,11 +32,11 @@ _COMMANDS = (
     _bug(
         "a rollback unshares a dict",
         "transactions/barriers",
-        "            _set(record, name, value)\n",
-        "            if isinstance(value, dict) and getattr(record, name) is not value:\n"
-        "                rule, value = value._rule, value.of(value)\n"
-        "                value._rule = rule\n"
-        "            _set(record, name, value)\n",
+        "        _set(record, name, value)\n",
+        "        if isinstance(value, dict) and getattr(record, name) is not value:\n"
+        "            rule, value = value._rule, value.of(value)\n"
+        "            value._rule = rule\n"
+        "        _set(record, name, value)\n",
         "leaves customers",
     ),
     _bug(

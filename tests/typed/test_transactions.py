@@ -1,6 +1,7 @@
 """What a transaction undoes, what its commit rejects, and what it costs."""
 
 import copy as copying
+import gc  # noqa: F401 - for the bodies of commands
 import heapq
 import sys
 import threading
@@ -15,7 +16,7 @@ from itertools import count
 from typing import Any, Literal, TypedDict
 
 import pytest
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 from quorate import CommandFailed, Machine, Member, NoEffect, Refused, TookEffect, command, query
 from quorate.actors.runtime.slices import steps
@@ -578,6 +579,51 @@ def test_barrier_changes_neither_a_fingerprint_nor_how_a_record_behaves():
     assert do(used[0](), "pay") == 3
     assert whole_code(used[0]._typed) == whole_code(unused[0]._typed)
     assert noted_fingerprint(*used) == noted_fingerprint(*unused)
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_deprecated_fields_of_a_model_are_stored_and_undone():
+    class Label(BaseModel):
+        names: list[str] = Field([], deprecated=True)
+        size: int = Field(0, deprecated=True)
+
+    class Labels(Machine):
+        labels: list[Label]
+
+        @command
+        def edit(self, is_refused: bool) -> None:
+            for label in self.labels:
+                label.size += 1
+                label.names.append("old")
+            self.labels.append(Label(names=["new"]))
+            if is_refused:
+                raise Refused("no")
+
+    machine = Labels()
+    do(machine, "edit", False)
+    do(machine, "edit", False)
+    with pytest.raises(Refused):
+        do(machine, "edit", True)
+
+    assert [label.model_dump(exclude_unset=True) for label in copy(machine).labels] == [
+        {"names": ["new", "old"], "size": 1},
+        {"names": ["new"]},
+    ]
+
+
+@pytest.mark.parametrize("edit", ["order.cents += 1", "self.total += 1", "self.counts[0][1] = 2"])
+def test_many_edits_leave_nothing_for_the_garbage_collector_to_scan(edit):
+    body = f"""
+order = self.orders["a"]
+before = len(gc.get_objects())
+for _ in range(5000):
+    {edit}
+self.total = len(gc.get_objects()) - before
+"""
+    shop = Shop()
+    run(shop, body)
+
+    assert shop.total < 1000
 
 
 def test_machine_can_be_copied_in_a_unit_test():

@@ -7,7 +7,7 @@ that save the record first. Outside a machine's calls they only pass through. Re
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter, itemgetter
 from typing import Any
 
@@ -74,8 +74,9 @@ class _Barrier:
         cls: Any = self.cls
         original = cls.__setattr__
         for_subclass = self._for_subclass("__setattr__")
-        names = () if isinstance(self, _ModelBarrier) else frozenset(self._fields)  # these need no whole copy
-        fitting = self._fields if _inherited(cls, "__setattr__") is _set else {}  # another method may change more
+        names = frozenset(self._fields)
+        fitting = self._fields if self._sets_only_the_field() else {}
+        is_model = isinstance(self, _ModelBarrier)
 
         def set_attribute(record: Any, attribute: str, value: Any, /) -> None:
             if type(record) is not cls:
@@ -91,15 +92,21 @@ class _Barrier:
                     pass  # it is new, or all its fields have been saved
                 elif _is_blank(record):
                     journal.records[id(record)] = record, None
-                elif type(value) in fitting.get(attribute, ()) and hasattr(record, attribute):
-                    journal.log((_set, record, attribute, getattr(record, attribute)))  # the commit need not look
+                elif type(value) not in fitting.get(attribute, ()) or not hasattr(record, attribute):
+                    _save(journal, record, is_whole=False)  # the commit checks it
+                elif is_model:
+                    _assign_to_model(journal, original, record, attribute, value)
+                    return
                 else:
-                    _save(journal, record, is_whole=False)
+                    journal.log((_set, record, attribute, getattr(record, attribute)))
                 if type(value) in SORTED:
                     value = sorted_if_new(value)
             original(record, attribute, value)
 
         return set_attribute
+
+    def _sets_only_the_field(self) -> bool:
+        return _inherited(self.cls, "__setattr__") is _set
 
     def deleter(self) -> Callable[[Any, str], None]:
         """Return a replacement for `__delattr__`."""
@@ -131,10 +138,10 @@ class _Barrier:
         if key not in journal.records:
             values = self._values_unless_new(record)
             if values is not None:
-                journal.log((self._put_back_fields, record, values))
+                journal.log((_put_back_fields, record, self._fields, values))
             journal.records[key] = record, values
         if is_whole and self.exposing and journal.records[key][1] is not None and key not in journal.saved:
-            journal.log((self._put_back_attributes, record, self._dict.__get__(record).copy()))
+            journal.log((_put_back_attributes, record, self._dict, self._dict.__get__(record).copy()))
             journal.saved.add(key)
 
     def _values_unless_new(self, record: Any) -> tuple[Any, ...] | None:
@@ -146,14 +153,16 @@ class _Barrier:
         except AttributeError:
             return None
 
-    def _put_back_fields(self, record: Any, values: tuple[Any, ...]) -> None:
-        for name, value in zip(self._fields, values, strict=True):
-            _set(record, name, value)
 
-    def _put_back_attributes(self, record: Any, attributes: dict[str, Any]) -> None:
-        present = self._dict.__get__(record)
-        present.clear()
-        present.update(attributes)
+def _put_back_fields(record: Any, names: Iterable[str], values: tuple[Any, ...]) -> None:
+    for name, value in zip(names, values, strict=True):
+        _set(record, name, value)
+
+
+def _put_back_attributes(record: Any, descriptor: Any, attributes: dict[str, Any]) -> None:
+    present = descriptor.__get__(record)
+    present.clear()
+    present.update(attributes)
 
 
 class _ModelBarrier(_Barrier):
@@ -161,18 +170,42 @@ class _ModelBarrier(_Barrier):
 
     _EXPOSING = ("__dict__", "model_fields_set")
 
+    def _sets_only_the_field(self) -> bool:
+        cls: Any = self.cls
+        is_pydantics = _inherited(cls, "__setattr__").__module__ == "pydantic.main"
+        return is_pydantics and not cls.model_config.get("validate_assignment")
+
     def save(self, journal: Journal, record: Any, is_whole: bool) -> None:
         if id(record) in journal.records:
             return
-        values = self._values_unless_new(record)
-        if values is not None:
-            given = set(getattr(record, _FIELDS_SET, ()))  # a model without fields may still be new
-            journal.log((self._put_back, record, self._dict.__get__(record).copy(), given))
+        attributes = self._dict.__get__(record).copy()
+        values = None
+        if attributes.keys() >= self._fields.keys() and hasattr(record, _FIELDS_SET):  # or else it is being constructed
+            values = tuple(map(attributes.get, self._fields))  # `getattr` would come back here for a deprecated field
+            journal.log((_set, record, _FIELDS_SET, set(getattr(record, _FIELDS_SET))))
+            journal.log((_put_back_attributes, record, self._dict, attributes))
         journal.records[id(record)] = record, values
 
-    def _put_back(self, record: Any, attributes: dict[str, Any], given: set[str]) -> None:
-        self._put_back_attributes(record, attributes)
-        _set(record, _FIELDS_SET, given)
+
+def set_in_model(model: Any, name: str, value: Any) -> None:
+    """Replace a field's value and nothing else. `object.__setattr__` fails for a field that is deprecated."""
+    vars(model)[name] = value
+
+
+def _assign_to_model(journal: Journal, original: Callable[..., None], model: Any, name: str, value: Any) -> None:
+    """Run pydantic's `__setattr__`, and save only this field, although that method asks for `__dict__`."""
+    journal.log((set_in_model, model, name, getattr(model, name)))
+    if name not in getattr(model, _FIELDS_SET):
+        journal.log((_unset, model, name, None))
+    token = journals.current.set(None)
+    try:
+        original(model, name, value)
+    finally:
+        journals.current.reset(token)
+
+
+def _unset(model: Any, name: str, _: None) -> None:
+    getattr(model, _FIELDS_SET).discard(name)
 
 
 def _is_blank(record: Any) -> bool:

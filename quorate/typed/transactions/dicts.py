@@ -128,7 +128,7 @@ class _Dict(Journaled):
         if self._deferral is not None:
             return self._pop_first(reversed(self))
         held: list[tuple[Any, Any]] = []  # looking first would skip the entries of all deleted keys each time
-        journal.log((_insert, self, held))
+        journal.log((_put_last, self, None, held))
         held.append(self._raw.popitem(self))
         return held[0]
 
@@ -154,7 +154,7 @@ class _Dict(Journaled):
             if len(self) <= MAX_REFILLED_KEYS or journal.deferring is None:
                 self._stop_deferring()
                 return False
-            journal.log((_cancel_deferral, self, type(self)))
+            journal.log((_cancel_deferral, self, None, type(self)))
             journal.deferring.append(self)
             self._deferral = Deferral(type(self))
             self.__class__ = self._deferring
@@ -184,12 +184,16 @@ def _insert(changed: Any, items: Any) -> None:
             OrderedDict.__setitem__(changed, key, value)
 
 
+def _put_last(changed: Any, _: None, items: list[tuple[Any, Any]]) -> None:
+    _insert(changed, items)
+
+
 def _refill(changed: Any, keys: list[Any], values: list[Any]) -> None:
     changed._raw.clear(changed)
     _insert(changed, zip(keys, values, strict=True))
 
 
-def _cancel_deferral(changed: Any, cls: type) -> None:
+def _cancel_deferral(changed: Any, _: None, cls: type) -> None:
     changed.__class__ = cls
     changed._deferral = None
 
@@ -198,7 +202,7 @@ def end_deferral(changed: Any) -> None:
     """Carry out the deletions that a dict has deferred, if any."""
     deferral = changed._deferral
     if deferral is not None:
-        _cancel_deferral(changed, deferral.cls)
+        _cancel_deferral(changed, None, deferral.cls)
         raw = changed._raw
         for key in deferral.hidden.difference(deferral.appended):
             raw.__delitem__(changed, key)
@@ -250,7 +254,7 @@ class JournaledDefaultDict(_Dict, defaultdict[Any, Any]):
     def _set_factory(self, factory: Callable[[], Any] | None) -> None:
         journal = current.get()
         if journal is not None:
-            journal.log((_FACTORY.__set__, self, self.default_factory))
+            journal.log((setattr, self, "default_factory", self.default_factory))
             unchecked_keys(journal, self)
         _FACTORY.__set__(self, factory)
 

@@ -9,8 +9,8 @@ from typing import Any, ClassVar, TypeVar
 
 T = TypeVar("T")
 
-Step = tuple[Any, ...]
-"""A function and its arguments, which undo one change. The first argument is the changed object.
+Step = tuple[Callable[[Any, Any, Any], object], Any, Any, Any]
+"""Undoes one change: a function, and its arguments `(changed, where, old)`, as for `setattr`. `where` may be None.
 
 A step is logged before its change, and does nothing if that is absent. So a change may fail, and a rollback may be
 interrupted and begin again.
@@ -25,6 +25,8 @@ class Journal:
     """What a call has changed.
 
     Attributes:
+        steps: the steps' items, in one flat list. A tuple for each would keep the garbage collector busy, and triple
+            the time of a large call.
         log: adds a step.
         saved: the ids of the containers whose order has been saved, so that removals need no steps of their own.
         records: each record that the call has touched, by id, with its earlier values; None for these if it is new.
@@ -38,8 +40,8 @@ class Journal:
     rollbacks: ClassVar[int] = 0  # in this process; see `stable`
 
     def __init__(self) -> None:
-        self.steps: list[Step] = []
-        self.log: Callable[[Step], None] = self.steps.append
+        self.steps: list[Any] = []
+        self.log: Callable[[Step], None] = self.steps.extend
         self.saved: set[int] = set()
         self.records: dict[int, tuple[Any, tuple[Any, ...] | None]] = {}
         self.unchecked: dict[int, tuple[Any, Any]] = {}
@@ -52,9 +54,12 @@ class Journal:
         if steps:
             Journal.rollbacks += 1
         while steps:
-            step = steps[-1]
-            step[0](*step[1:])
-            steps.pop()
+            steps[-4](steps[-3], steps[-2], steps[-1])
+            del steps[-4:]
+
+    def changes(self) -> Iterator[tuple[Any, Any, Any]]:
+        """Yield the arguments of each step."""
+        return zip(self.steps[1::4], self.steps[2::4], self.steps[3::4], strict=True)
 
 
 current: ContextVar[Journal | None] = ContextVar("quorate_journal", default=None)

@@ -71,7 +71,7 @@ class JournaledSet(Journaled, SortedSet):
             if type(item) not in self._rule.key_types:
                 item = as_key(item)
                 unchecked_keys(journal, self)[item] = item
-            journal.log((JournaledSet.discard, self, item))
+            journal.log((JournaledSet._take_out, self, item, None))
         super()._insert(item)
 
     def _delete(self, item: Any) -> Any:
@@ -79,7 +79,7 @@ class JournaledSet(Journaled, SortedSet):
         if journal is None:
             return super()._delete(item)
         held: list[Any] = []  # only the deletion reveals which of the equal objects the set has
-        journal.log((JournaledSet.update, self, held))
+        journal.log((JournaledSet._put_back, self, None, held))
         held.append(super()._delete(item))
         return held[0]
 
@@ -88,6 +88,12 @@ class JournaledSet(Journaled, SortedSet):
         if journal is not None and self:
             journal.log((JournaledSet._refill, self, set(self), self._index))
         super().clear()
+
+    def _take_out(self, item: Any, _: None) -> None:
+        self.discard(item)
+
+    def _put_back(self, _: None, held: list[Any]) -> None:
+        self.update(held)
 
     def _refill(self, items: set[Any], index: SetIndex | None) -> None:
         set.update(self, items)

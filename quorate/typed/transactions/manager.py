@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import nullcontext
 from copy import deepcopy
 from enum import Enum, auto
@@ -16,10 +16,10 @@ from quorate.actors.runtime.slices import can_pause, holding, without_pauses
 
 from ..containers import PLAIN
 from ..encoding import Misfit, Unacceptable
-from ..records import Tuples
+from ..records import Field, Tuples
 from .barriers import add_barrier
 from .dicts import end_deferral
-from .journal import Journal, Step, current, may_defer
+from .journal import ABSENT, Journal, Step, current, may_defer
 from .rules import Admission, RecordRule, Rules, contents_of, reached_from
 from .sequences import journal_heaps
 
@@ -62,7 +62,7 @@ class Transaction(Journal):
         if records and not PLAIN.issuperset(map(type, arguments)):  # now, before the call links them to the state
             self.records = {id(each): (each, None) for each in reached_from(arguments) if type(each) in records}
         self._before = fields.copy()
-        self.log((_put_back_fields, fields, self._before))
+        self.log((_put_back_fields, fields, None, self._before))
         self._token: Any = current.set(self)
 
     def __enter__(self) -> Transaction:
@@ -82,22 +82,31 @@ class Transaction(Journal):
         self._token = None
         if self.has_seen_deleted:
             return
-        has_same_fields = _are_same(self._fields, self._before)
-        if self.records or self.unchecked or not has_same_fields:
+        fields_fit = _are_same(self._fields, self._before) or self._has_set_only_scalars()
+        if self.records or self.unchecked or not fields_fit:
             with without_pauses() if can_pause() else nullcontext():
-                self._admit(has_same_fields)
+                self._admit(fields_fit)
         for changed in self.deferring or ():
             end_deferral(changed)
         self.steps.clear()
 
-    def _admit(self, has_same_fields: bool) -> None:
+    def _has_set_only_scalars(self) -> bool:
+        """Whether the class of each new value in the machine's own fields shows that it fits."""
+        before = self._before
+        fitting = self._manager.fitting
+        for name, value in self._fields.items():
+            if value is not before.get(name, ABSENT) and type(value) not in fitting.get(name, ()):
+                return False
+        return len(self._fields) == len(before)
+
+    def _admit(self, fields_fit: bool) -> None:
         manager = self._manager
         new = set()
         if manager.specification.has_links:
             new = {key for key, (_, values) in self.records.items() if values is None}
         admission = Admission(is_strict=True, new=new)
-        self.log((_put_back_rules, admission.rebound))
-        if not has_same_fields:
+        self.log((_put_back_rules, admission, None, None))
+        if not fields_fit:
             self._admit_fields(admission)
         for record, values in self.records.values():
             try:
@@ -133,20 +142,20 @@ class Transaction(Journal):
         """Whether an object may have left the state, alone or inside something else that was replaced or removed."""
         records = self._manager.specification.records
         removed = [value for name, value in self._before.items() if self._fields[name] is not value]
-        for step in self.steps[1:]:
-            if len(step) > 2 and type(step[1]) in records:  # its step may have saved all fields, changed or not
-                kept = set(map(id, contents_of(step[1])))
-                saved = contents_of(step[2]) or step[3:]
+        for each, where, old in islice(self.changes(), 1, None):
+            if type(each) in records:  # its step may have saved all fields, changed or not
+                kept = set(map(id, contents_of(each)))
+                saved = [old] if type(where) is str else contents_of(old)
                 removed += [value for value in saved if id(value) not in kept]
             else:
-                removed += step[2:]
+                removed += where, old
         reached = list(islice(reached_from(removed), MAX_SEARCHED))
         return len(reached) == MAX_SEARCHED or any(value is changed for value in reached)
 
 
-def _put_back_rules(rebound: list[tuple[Any, Any]]) -> None:
+def _put_back_rules(admission: Admission, *_: None) -> None:
     """The contents were found to break the new rule, or were never checked against it."""
-    for container, rule in reversed(rebound):
+    for container, rule in reversed(admission.rebound):
         container._rule = rule
 
 
@@ -168,7 +177,7 @@ def _are_same(fields: dict[str, Any], before: dict[str, Any]) -> bool:
     return len(fields) == len(before) and all(map(is_, fields.values(), before.values()))
 
 
-def _put_back_fields(fields: dict[str, Any], before: dict[str, Any]) -> None:
+def _put_back_fields(fields: dict[str, Any], _: None, before: dict[str, Any]) -> None:
     fields.update(before)
     if len(fields) > len(before):
         for name in fields.keys() - before.keys():
@@ -225,12 +234,12 @@ class _Query(Journal):
         self._is_writer = self._is_alone = True
         manager.writers += 1
         manager.writes += 1
-        self.log = self.steps.append
+        self.log = self.steps.extend
         self.log(step)
 
     def end(self) -> None:
         """Undo the changes."""
-        self.log = self.steps.append  # ends a reference cycle
+        self.log = self.steps.extend  # ends a reference cycle
         if self._is_writer:
             self.roll_back()
             self._is_writer = False
@@ -255,6 +264,7 @@ class Transactions:
 
     Attributes:
         are_on: whether the feature level makes commands transactions.
+        fitting: for each of the machine's fields, the classes whose instances need no check there.
         lock: hold it to read the state outside a call, because a query in another thread may have changed it.
         writers: the number of running queries that have changed something.
         writes: the number of queries that have ever changed something.
@@ -268,9 +278,13 @@ class Transactions:
         self.writers = 0
         self.writes = 0
         self._rules = Rules()
+        self.fitting = self._fitting(specification.attributes.values())
         for cls, kind in specification.records.items():
             if not isinstance(kind, Tuples):
-                add_barrier(cls, {field.attribute: self._rules.of(field.kind).types for field in kind.fields})
+                add_barrier(cls, self._fitting(kind.fields))
+
+    def _fitting(self, fields: Iterable[Field]) -> dict[str, frozenset[type]]:
+        return {field.attribute: self._rules.of(field.kind).types for field in fields}
 
     def __deepcopy__(self, memo: dict[int, Any]) -> Transactions:
         """Serve the copy of a machine, whose containers are plain."""
@@ -384,7 +398,7 @@ def _answer(query: _Query, fields: dict[str, Any], run: Callable[[], bytes]) -> 
         try:
             current.reset(token)
             if not _are_same(fields, before):
-                query.log((_put_back_fields, fields, before))
+                query.log((_put_back_fields, fields, None, before))
             query.end()
         except BaseException:  # such as Ctrl-C in the middle of the rollback
             query.end()

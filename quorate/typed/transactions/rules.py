@@ -22,10 +22,10 @@ from quorate.actors.runtime.slices import in_runs, pause
 from ..containers import PLAIN, Items, Mapping, Natural, OneOf, OrNone, Row
 from ..encoding import MAX_STATE_DEPTH, VALUE_2, Misfit, Unacceptable
 from ..kinds import Composite, Kind, reachable
-from ..records import Named, Record, TypedDicts
+from ..records import Models, Named, Record, TypedDicts
 from ..runs import MAX_RUN_ITEMS
 from ..scalars import Choice, Plain, as_base
-from .barriers import getter
+from .barriers import getter, set_in_model
 from .classes import IN_STATE, with_variants
 from .journal import ABSENT, stable
 from .journaled import Journaled, as_key, as_keys
@@ -250,6 +250,7 @@ class RecordRule(Rule):
         self._record = kind
         self._names = [field.attribute for field in kind.fields]
         self._values = getter(self._names)
+        self._set = set_in_model if isinstance(kind, Models) else object.__setattr__
         self._is_frozen = getattr(getattr(kind.classes[0], "__dataclass_params__", None), "frozen", False)
         self._rules = rules
         self._place = place
@@ -289,7 +290,7 @@ class RecordRule(Rule):
             if before is None or value is not before[at]:
                 admitted = admission.admit(inner[at], value, f".{self._names[at]}")
                 if admitted is not value:
-                    object.__setattr__(record, self._names[at], admitted)
+                    self._set(record, self._names[at], admitted)
 
     def admit_in_bulk(self, values: list[Any], admission: Admission, holders: int) -> list[Any] | None:
         if self._record.is_recursive or not self.classes.issuperset(map(type, values)):
@@ -308,7 +309,7 @@ class RecordRule(Rule):
         column = list(map(attrgetter(name), records))
         admitted = admission.admit_all(rule, column)
         if admitted is not column:
-            deque(map(object.__setattr__, records, repeat(name), admitted), maxlen=0)
+            deque(map(self._set, records, repeat(name), admitted), maxlen=0)
 
     def _inner_rules(self) -> list[Rule]:
         if self._inner is None:

@@ -82,7 +82,7 @@ class _Sequence(Journaled):
     def append(self: Any, item: Any, /) -> None:
         journal = current.get()
         if journal is not None:
-            journal.log((_truncate, self, len(self)))
+            journal.log((_truncate, self, len(self), None))
             if type(item) not in self._rule.item_types:
                 _positions(journal, self).mark(len(self), 1)
         self._base.append(self, item)
@@ -152,7 +152,7 @@ class _Sequence(Journaled):
         journal = current.get()
         if journal is None:
             return
-        journal.log((_put_back, self, start, len(self) - stop, self._slice(start, stop)))
+        journal.log((_put_back, self, (start, len(self) - stop), self._slice(start, stop)))
         if id(self) in journal.unchecked:
             _positions(journal, self).follow(start, stop, len(items), len(self))
         if not self._rule.item_types.issuperset(map(type, items)):
@@ -162,18 +162,19 @@ class _Sequence(Journaled):
         journal = current.get()
         if journal is None:
             return
-        journal.log((_put_back, self, 0, 0, list(self)))
+        journal.log((_put_back, self, (0, 0), list(self)))
         if id(self) in journal.unchecked:
             _positions(journal, self).mark_all()
 
 
-def _truncate(changed: Any, length: int) -> None:
+def _truncate(changed: Any, length: int, _: None) -> None:
     if len(changed) > length:
         changed._base.pop(changed)
 
 
-def _put_back(changed: Any, head: int, tail: int, items: list[Any]) -> None:
-    """Replace what lies between the first `head` and the last `tail` items."""
+def _put_back(changed: Any, kept: tuple[int, int], items: list[Any]) -> None:
+    """Replace what lies between the items that are kept at the head and at the tail."""
+    head, tail = kept
     if changed._base is list:
         list.__setitem__(changed, slice(head, len(changed) - tail), items)
         return
