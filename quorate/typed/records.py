@@ -9,8 +9,9 @@ import gc
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import MISSING
+from dataclasses import MISSING, is_dataclass
 from functools import cached_property, partial
+from inspect import getattr_static, isdatadescriptor, isfunction, ismemberdescriptor
 from itertools import repeat
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -212,11 +213,17 @@ class Named(Composite):
 
 
 class Record(Named):
-    """The serializer for a dataclass. Restoring sets each field directly, bypassing `__init__`, for an exact copy."""
+    """The serializer for a dataclass. Restoring sets each field directly, bypassing `__init__`, for an exact copy.
+
+    Attributes:
+        has_accessors: whether properties, other descriptors or `__getattribute__` keep the fields in the instance's
+            dict, perhaps under other names.
+    """
 
     def define(self, fields: Sequence[Field]) -> None:
         super().define(fields)
         self._class: Any = self.classes[0]
+        self.has_accessors = _has_accessors(self._class, [field.attribute for field in fields])
         self._declared = _Layout(self.fields)
         self._sorted = _Layout(sorted(self.fields, key=attrgetter("name")))
         self._readers = [
@@ -304,6 +311,8 @@ class Record(Named):
         count = len(self.all_fields)
         if count > 1 and {count + 1}.issuperset(map(len, map(gc.get_referents, values))):
             return
+        if self.has_accessors:
+            values = [value for value in values if len(vars(value)) > count]
         names = set().union(*map(getattr, values, repeat("__dict__"), repeat(())))
         for name in sorted(names - self._attributes.keys() - {"__orig_class__"}):
             if self.is_mutable or not isinstance(getattr(self._class, name, None), cached_property):
@@ -383,6 +392,13 @@ class Record(Named):
                 _set(value, self.shown[name].attribute, item)
             if type(value) is not _Draft:
                 self._keep(value, plain, encoding)
+
+
+def _has_accessors(cls: type, names: list[str]) -> bool:
+    attributes = [getattr_static(cls, name, None) for name in names]
+    if not (is_dataclass(cls) and cls.__dictoffset__) or any(map(ismemberdescriptor, attributes)):
+        return False
+    return isfunction(cls.__getattribute__) or any(map(isdatadescriptor, attributes))
 
 
 class _Draft:

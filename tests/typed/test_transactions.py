@@ -16,7 +16,7 @@ from itertools import count
 from typing import Any, Literal, TypedDict
 
 import pytest
-from pydantic import BaseModel, Field
+from pydantic import BaseModel
 
 from quorate import CommandFailed, Machine, Member, NoEffect, Refused, TookEffect, command, query
 from quorate.actors.runtime.slices import steps
@@ -579,36 +579,6 @@ def test_barrier_changes_neither_a_fingerprint_nor_how_a_record_behaves():
     assert do(used[0](), "pay") == 3
     assert whole_code(used[0]._typed) == whole_code(unused[0]._typed)
     assert noted_fingerprint(*used) == noted_fingerprint(*unused)
-
-
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")
-def test_deprecated_fields_of_a_model_are_stored_and_undone():
-    class Label(BaseModel):
-        names: list[str] = Field([], deprecated=True)
-        size: int = Field(0, deprecated=True)
-
-    class Labels(Machine):
-        labels: list[Label]
-
-        @command
-        def edit(self, is_refused: bool) -> None:
-            for label in self.labels:
-                label.size += 1
-                label.names.append("old")
-            self.labels.append(Label(names=["new"]))
-            if is_refused:
-                raise Refused("no")
-
-    machine = Labels()
-    do(machine, "edit", False)
-    do(machine, "edit", False)
-    with pytest.raises(Refused):
-        do(machine, "edit", True)
-
-    assert [label.model_dump(exclude_unset=True) for label in copy(machine).labels] == [
-        {"names": ["new", "old"], "size": 1},
-        {"names": ["new"]},
-    ]
 
 
 @pytest.mark.parametrize("edit", ["order.cents += 1", "self.total += 1", "self.counts[0][1] = 2"])

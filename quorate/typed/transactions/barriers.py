@@ -6,6 +6,7 @@ that save the record first. Outside a machine's calls they only pass through. Re
 
 from __future__ import annotations
 
+import dataclasses
 import gc
 from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter, itemgetter
@@ -35,9 +36,10 @@ def getter(names: Sequence[str]) -> Callable[[Any], tuple[Any, ...]]:
     return attrgetter(*names) if len(names) > 1 else lambda record: tuple([getattr(record, name) for name in names])
 
 
-def add_barrier(cls: type, fields: dict[str, frozenset[type]]) -> None:
+def add_barrier(cls: type, fields: dict[str, frozenset[type]], has_accessors: bool) -> None:
     """Give a record class its barrier, unless it has one. Each field maps to the types that need no check there."""
-    barrier = (_ModelBarrier if hasattr(cls, _FIELDS_SET) else _Barrier)(cls, fields)
+    kind = _ModelBarrier if hasattr(cls, _FIELDS_SET) else _StorageBarrier if has_accessors else _Barrier
+    barrier = kind(cls, fields)
     if _barriers.setdefault(cls, barrier) is not barrier:
         return
     type.__setattr__(cls, "__setattr__", barrier.setter())
@@ -66,6 +68,7 @@ class _Barrier:
         self.exposing = {name: _inherited(cls, name) for name in self._EXPOSING if cls.__dictoffset__}
         self._fields = fields
         self._values = getter(list(fields))
+        self._is_new = _never if _may_stay_blank(cls) else _is_blank
         self._dict: Any = self.exposing.get("__dict__")
         self.replaced = {name: vars(cls).get(name, ABSENT) for name in ("__setattr__", "__delattr__", *self.exposing)}
 
@@ -76,6 +79,7 @@ class _Barrier:
         for_subclass = self._for_subclass("__setattr__")
         names = frozenset(self._fields)
         fitting = self._fields if self._sets_only_the_field() else {}
+        is_new = self._is_new
         is_model = isinstance(self, _ModelBarrier)
 
         def set_attribute(record: Any, attribute: str, value: Any, /) -> None:
@@ -90,7 +94,7 @@ class _Barrier:
                     _save(journal, record, is_whole=True)
                 elif id(record) in journal.records:
                     pass  # it is new, or all its fields have been saved
-                elif _is_blank(record):
+                elif is_new(record):
                     journal.records[id(record)] = record, None
                 elif type(value) not in fitting.get(attribute, ()) or not hasattr(record, attribute):
                     _save(journal, record, is_whole=False)  # the commit checks it
@@ -146,7 +150,7 @@ class _Barrier:
 
     def _values_unless_new(self, record: Any) -> tuple[Any, ...] | None:
         """Return None for a record that is being constructed. It may be kept outside the state, as in a cache."""
-        if self._fields and _is_blank(record):
+        if self._is_new(record):
             return None
         try:
             return self._values(record)
@@ -165,7 +169,30 @@ def _put_back_attributes(record: Any, descriptor: Any, attributes: dict[str, Any
     present.update(attributes)
 
 
-class _ModelBarrier(_Barrier):
+class _StorageBarrier(_Barrier):
+    """Saves the dict of a record, without running its accessors. They may reject an old value, or come back here."""
+
+    def _sets_only_the_field(self) -> bool:
+        return False
+
+    def save(self, journal: Journal, record: Any, is_whole: bool) -> None:
+        if id(record) in journal.records:
+            return
+        values = None
+        if self._is_complete(record):
+            attributes = self._dict.__get__(record).copy()
+            values = tuple([attributes.get(name, ABSENT) for name in self._fields])
+            self._log(journal, record, attributes)
+        journal.records[id(record)] = record, values
+
+    def _is_complete(self, record: Any) -> bool:
+        return not self._is_new(record)
+
+    def _log(self, journal: Journal, record: Any, attributes: dict[str, Any]) -> None:
+        journal.log((_put_back_attributes, record, self._dict, attributes))
+
+
+class _ModelBarrier(_StorageBarrier):
     """Saves the instances of one pydantic model. Even reading one, as `model_dump` does, goes through `__dict__`."""
 
     _EXPOSING = ("__dict__", "model_fields_set")
@@ -175,16 +202,19 @@ class _ModelBarrier(_Barrier):
         is_pydantics = _inherited(cls, "__setattr__").__module__ == "pydantic.main"
         return is_pydantics and not cls.model_config.get("validate_assignment")
 
-    def save(self, journal: Journal, record: Any, is_whole: bool) -> None:
-        if id(record) in journal.records:
-            return
-        attributes = self._dict.__get__(record).copy()
-        values = None
-        if attributes.keys() >= self._fields.keys() and hasattr(record, _FIELDS_SET):  # or else it is being constructed
-            values = tuple(map(attributes.get, self._fields))  # `getattr` would come back here for a deprecated field
-            journal.log((_set, record, _FIELDS_SET, set(getattr(record, _FIELDS_SET))))
-            journal.log((_put_back_attributes, record, self._dict, attributes))
-        journal.records[id(record)] = record, values
+    def _is_complete(self, record: Any) -> bool:
+        return self._dict.__get__(record).keys() >= self._fields.keys() and hasattr(record, _FIELDS_SET)
+
+    def _log(self, journal: Journal, record: Any, attributes: dict[str, Any]) -> None:
+        journal.log((_set, record, _FIELDS_SET, set(getattr(record, _FIELDS_SET))))
+        super()._log(journal, record, attributes)
+
+
+def set_behind_accessor(record: Any, name: str, value: Any) -> None:
+    """Replace a field's value wherever its accessor keeps it. The setter might store a copy."""
+    old = getattr(record, name)
+    attributes = vars(record)
+    attributes.update({key: value for key, held in attributes.items() if held is old})
 
 
 def set_in_model(model: Any, name: str, value: Any) -> None:
@@ -211,6 +241,19 @@ def _unset(model: Any, name: str, _: None) -> None:
 def _is_blank(record: Any) -> bool:
     """Whether a record refers only to its class. Asking `vars` would allocate a dict."""
     return len(gc.get_referents(record)) < 2
+
+
+def _may_stay_blank(cls: Any) -> bool:
+    """Whether a finished record may have no attributes of its own, so that a blank one need not be new."""
+    if not dataclasses.is_dataclass(cls):
+        return False
+    fields = dataclasses.fields(cls)
+    has_init = cls.__dataclass_params__.init  # type: ignore[attr-defined]
+    return all(field.default is not dataclasses.MISSING and not (has_init and field.init) for field in fields)
+
+
+def _never(_: object) -> bool:
+    return False
 
 
 def _inherited(cls: type, name: str) -> Any:

@@ -281,7 +281,7 @@ class Transactions:
         self.fitting = self._fitting(specification.attributes.values())
         for cls, kind in specification.records.items():
             if not isinstance(kind, Tuples):
-                add_barrier(cls, self._fitting(kind.fields))
+                add_barrier(cls, self._fitting(kind.fields), kind.has_accessors)
 
     def _fitting(self, fields: Iterable[Field]) -> dict[str, frozenset[type]]:
         return {field.attribute: self._rules.of(field.kind).types for field in fields}

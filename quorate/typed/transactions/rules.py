@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import fields, is_dataclass, replace
 from functools import lru_cache
 from itertools import chain, repeat
@@ -25,7 +25,7 @@ from ..kinds import Composite, Kind, reachable
 from ..records import Models, Named, Record, TypedDicts
 from ..runs import MAX_RUN_ITEMS
 from ..scalars import Choice, Plain, as_base
-from .barriers import getter, set_in_model
+from .barriers import getter, set_behind_accessor, set_in_model
 from .classes import IN_STATE, with_variants
 from .journal import ABSENT, stable
 from .journaled import Journaled, as_key, as_keys
@@ -250,7 +250,7 @@ class RecordRule(Rule):
         self._record = kind
         self._names = [field.attribute for field in kind.fields]
         self._values = getter(self._names)
-        self._set = set_in_model if isinstance(kind, Models) else object.__setattr__
+        self._set = _setter(kind)
         self._is_frozen = getattr(getattr(kind.classes[0], "__dataclass_params__", None), "frozen", False)
         self._rules = rules
         self._place = place
@@ -315,6 +315,13 @@ class RecordRule(Rule):
         if self._inner is None:
             self._inner = self._rules.inside(self.kind, self._place)
         return self._inner
+
+
+def _setter(kind: Record) -> Callable[[Any, str, Any], None]:
+    """Return a function that replaces the value of a field, and runs none of the record's code for that."""
+    if isinstance(kind, Models):
+        return set_in_model
+    return set_behind_accessor if kind.has_accessors else object.__setattr__
 
 
 class ContainerRule(Rule):
