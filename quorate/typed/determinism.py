@@ -278,7 +278,7 @@ def _install_once() -> None:
             on_call(function, _noting(Guard.note_host, source, unless=_is_time_zone_file))
         elif module == "time" and name in _TIME_ARGUMENTS:
             on_call(function, _noting(Guard.note_source, source, unless=partial(_has_argument, _TIME_ARGUMENTS[name])))
-        elif module == "time" and name == "clock_gettime":  # members time their every step with `clock_gettime_ns`
+        elif module == "time" and name in ("clock_gettime", "clock_gettime_ns"):
             on_call(function, _noting(Guard.note_source, source, unless=_is_other_clock))
     for cls, name in _CLASS_METHODS:
         on_class_method_call(cls, name, _noting(Guard.note_source, f"{cls.__name__}.{name}"), functions)

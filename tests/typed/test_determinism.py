@@ -148,9 +148,11 @@ if sys.platform != "win32":  # pydantic does not load under Wine
         ("datetime.now", lambda: Event()),
         ("datetime.now", lambda: Event.model_validate({})),
         ("time.clock_gettime", lambda: time.clock_gettime(time.CLOCK_REALTIME)),
+        ("time.clock_gettime_ns", lambda: time.clock_gettime_ns(time.CLOCK_REALTIME)),
     ]
     HARMLESS["given to a model"] = lambda: Event(at=NOW)
     HARMLESS["monotonic clock by id"] = lambda: time.clock_gettime(time.CLOCK_MONOTONIC)
+    HARMLESS["monotonic clock in ns"] = lambda: time.clock_gettime_ns(time.CLOCK_MONOTONIC)
 
 
 @pytest.mark.parametrize(("source", "body"), SOURCES)
