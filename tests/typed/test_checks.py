@@ -9,7 +9,7 @@ from dataclasses import InitVar, dataclass, field
 from datetime import date
 from decimal import Decimal
 from enum import Enum
-from typing import Annotated, NamedTuple, NewType, NotRequired
+from typing import Annotated, Any, Literal, NamedTuple, NewType, NotRequired
 from uuid import UUID
 
 import pydantic
@@ -19,11 +19,13 @@ from pydantic import (
     UUID4,
     AfterValidator,
     AliasPath,
+    Base64Bytes,
     BaseModel,
     BeforeValidator,
     ConfigDict,
     EmailStr,
     Field,
+    Json,
     PastDate,
     PositiveInt,
     RootModel,
@@ -34,8 +36,10 @@ from pydantic import (
 )
 from typing_extensions import TypedDict
 
-from quorate import LocalCluster, Machine, Member, Unavailable, UnknownCommand, WrongArgument, command
-from quorate.typed.checks.on_member import CHECK, MAX_CHECKED_VALUES
+from quorate import LocalCluster, Machine, Member, Refused, Unavailable, UnknownCommand, WrongArgument, command
+from quorate.typed.checks.on_member import CHECK, check_query
+from quorate.typed.packing import pack
+from quorate.typed.requests import MAX_COMMAND_VALUES, MAX_QUERY_VALUES, head_of
 from tests.support.waiting import T
 from tests.typed.calls import copy, do
 from tests.typed.json_calls import Cat, call, described, echo_machine
@@ -205,6 +209,8 @@ ID = "12345678-1234-{}234-9234-123456789012"
         (Annotated[Decimal, Field(decimal_places=0)], Decimal, "1", "1", "1.5"),
         (Annotated[int, Predicate(lambda number: number % 2)], int, 1, 1, 2),
         (Annotated[int, Lt(0)] | Annotated[int, Gt(9)], int, 10, 10, 5),
+        (Annotated[Any, Field(max_length=1)], str, "a", "a", "ab"),
+        (Annotated[Literal[1, 2] | None, Gt(1)], int, 2, 2, 1),
         (PastDate, date.fromisoformat, "2000-01-01", "2000-01-01", "9000-01-01"),
         (UUID4, UUID, ID.format(4), ID.format(4), ID.format(1)),
     ],
@@ -309,11 +315,41 @@ def test_a_pattern_takes_linear_time():
     assert time.process_time() - started_s < 1
 
 
-def test_a_member_checks_only_so_many_values():
-    machine, _ = echo_machine(list[Doubled])
-    with pytest.raises(WrongArgument, match="has more than .* values; split it"):
-        call(machine, "echo", {"value": [1] * MAX_CHECKED_VALUES})
-    assert call(machine, "echo", {"value": [1] * 100}) == [2] * 100
+def test_a_checked_command_may_be_as_large_as_any_other():
+    machine, _ = echo_machine(Annotated[list[int], AfterValidator(lambda items: [len(items)])])
+
+    assert call(machine, "echo", {"value": [1] * MAX_QUERY_VALUES}) == [MAX_QUERY_VALUES]
+    query = check_query(["value"], head_of(1, "echo", ["value"]) + pack([[1] * MAX_COMMAND_VALUES]))
+    with pytest.raises(Refused, match="has more than .* values; split it"):
+        described(machine).checked("echo", query, machine.read(query))
+
+
+def test_a_pattern_with_a_typo_is_reported():
+    machine, _ = echo_machine(Annotated[str, Field(pattern="(")])
+    for send in (lambda: do(machine, "echo", "a"), lambda: call(machine, "echo", {"value": "a"})):
+        with pytest.raises(WrongArgument, match="(?s)value is invalid: .*unterminated subpattern"):
+            send()
+
+
+class Upload(BaseModel):
+    data: Base64Bytes
+    sums: Json[list[Doubled]] = []
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "as_json"),
+    [
+        (Base64Bytes, b"text", "dGV4dA=="),
+        (Json[list[int]], [1], [1]),
+        (Upload, Upload(data=b"dGV4dA==", sums="[3]"), {"data": "dGV4dA==", "sums": [3]}),
+    ],
+)
+def test_a_decoded_value_is_not_decoded_again(annotation, value, as_json):
+    machine, received = echo_machine(annotation)
+
+    do(machine, "echo", value)
+    call(machine, "echo", {"value": as_json})
+    assert received == [value, value]
 
 
 @pytest.mark.parametrize("rest", [b"", b"value\n", b"value\n01 echo(value)\xc1", b"\xff\n01 echo(other)\x91\x01"])

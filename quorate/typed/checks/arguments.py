@@ -15,11 +15,13 @@ from functools import partial
 from typing import Any, NamedTuple, get_args, get_origin
 
 from ..annotations import UNIONS, Kinds, members_of, unwrapped
+from ..containers import Natural, OneOf, OrNone
 from ..encoding import REQUEST_2, Misfit, Unacceptable
 from ..kinds import Kind
+from ..scalars import Choice, Member
 from . import validators
 from .bounds import bounds_in, check_value
-from .validators import Check, is_pydantic, is_validator, reporting
+from .validators import Check, encoder_of, is_pydantic, is_validator, reporting
 
 _IsDefault = Callable[[Any, Any], bool]  # takes a record and a field's value; a default is never checked
 
@@ -112,16 +114,20 @@ class Validation(_Compiler):
     has_bounds = False
 
     def _annotated(self, inner: Any, extras: list[Any], in_pydantic: bool) -> Check | None:
-        has_validators = any(map(is_validator, extras))
-        if in_pydantic and has_validators:
+        if in_pydantic and any(map(is_validator, extras)):
             return None
         contents = self.of(inner, in_pydantic)
-        if has_validators:
+        extras = [each for each in extras if encoder_of(each) is None]
+        if not extras:
+            return contents
+        if any(map(is_validator, extras)):
             self.needs_class = True
             return validators.validator(_kind(inner), extras, contents)
         if in_pydantic and any(map(is_validator, _checks_within(inner))):
             return contents  # they may have changed the value or its length
         self.has_bounds = True
+        if not _has_described_bounds(_kind(inner)):
+            self.needs_class = True
         if in_pydantic:  # its verdict differs from ours in rare cases, such as a float that is almost a multiple
             return partial(_confirm, validators.validator(_kind(inner), extras, contents))
         return partial(_check_bounds, bounds_in(extras), contents or _unchanged)
@@ -150,6 +156,9 @@ class Construction(_Compiler):
     def _annotated(self, inner: Any, extras: list[Any], in_pydantic: bool) -> Check | None:
         if in_pydantic and any(map(is_validator, extras)):
             self.needs_class = True
+            for extra in extras:
+                if encode := encoder_of(extra):
+                    return encode  # the constructor decodes the value, and validates its contents
         return self.of(inner, in_pydantic)
 
     def _record(self, cls: Any, in_pydantic: bool) -> Check | None:
@@ -185,6 +194,13 @@ def _kind(annotation: Any) -> Kind:
     kind = kinds.of(annotation)
     kinds.finish()
     return kind
+
+
+def _has_described_bounds(kind: Kind) -> bool:
+    """Whether a description shows the bounds of a type, so that a JSON caller can check them."""
+    if isinstance(kind, OrNone | OneOf):
+        return all(map(_has_described_bounds, kind.inner))
+    return not isinstance(kind, Natural | Choice | Member)
 
 
 def _checks_within(annotation: Any) -> Iterable[Any]:

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from ..answers import WRONG_ARGUMENT
-from ..encoding import REQUEST_2, Misfit, Unacceptable
+from ..encoding import REQUEST_2, Misfit
 from ..packing import array_header, pack, pack_refusal, unpack_request
 from ..requests import Rejected
 
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
 
 CHECK = b"check "
 """How the query begins. A call begins with a version number."""
-
-MAX_CHECKED_VALUES = 1 << 16  # as small models, they occupy a member for less than half an election timeout
 
 
 def check_query(given: Iterable[str], request: bytes) -> bytes:
@@ -46,26 +44,25 @@ def answer_check(own: Specification, view: Specification, version: int, query: b
 
 
 def _checked(own: Specification, view: Specification, version: int, query: bytes) -> bytes:
-    given, _, request = query.removeprefix(CHECK).partition(b"\n")
-    head, _, body = request.partition(b")")
+    names, _, request = query.removeprefix(CHECK).partition(b"\n")
     known = view.queries if view.commands.name(request) is None else view.commands
-    try:
-        plain = unpack_request(body, MAX_CHECKED_VALUES)
-    except Unacceptable as problem:
-        return pack_refusal(WRONG_ARGUMENT, problem.describe("the call"))
-    except (TypeError, ValueError):
-        plain = []  # `parse` rejects it
     try:
         shape, values = known.parse(request, version, REQUEST_2)
     except Rejected as rejected:
         return rejected.answer
+    given = names.split(b",", len(values))
+    head, _, body = request.partition(b")")
+    plain = unpack_request(body, known.max_values)
     checks = own.calls[shape.declared.name].checks
     for at, place in enumerate(shape.places):
         parameter = shape.declared.parameters[place]
-        if place in checks and parameter.name.encode() in given.split(b",", len(values)):
-            try:
-                value = checks[place].validate(checks[place].construct(values[place]))
-                plain[at] = parameter.kind.encode(value, REQUEST_2)
-            except Misfit as misfit:
-                return pack_refusal(WRONG_ARGUMENT, misfit.describe(parameter.name).encode(errors="replace").decode())
+        if place not in checks or parameter.name.encode() not in given:
+            continue
+        try:
+            constructed = checks[place].construct(values[place])
+            validated = checks[place].validate(constructed)
+            plain[at] = parameter.kind.encode(validated, REQUEST_2)
+        except Misfit as misfit:
+            problem = misfit.describe(parameter.name)
+            return pack_refusal(WRONG_ARGUMENT, problem.encode(errors="replace").decode())  # no lone surrogates
     return pack(head + b")" + pack(plain))

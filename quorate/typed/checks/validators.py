@@ -47,6 +47,19 @@ def is_validator(extra: Any) -> bool:
     return hasattr(extra, "__get_pydantic_core_schema__") or any(each is not None for each in values)
 
 
+def encoder_of(extra: Any) -> Check | None:
+    """Return the inverse of metadata that decodes its input, as in `Json` and `Base64Bytes`; None for any other.
+
+    Arguments arrive decoded, so such metadata must either not run, or get the encoded form back.
+    """
+    name = type(extra).__name__ if _is_from_pydantic(extra) else ""
+    if name == "Json":
+        from pydantic_core import to_json
+
+        return reporting(to_json)
+    return reporting(extra.encode) if name == "EncodedBytes" else None
+
+
 def _is_from_pydantic(extra: Any) -> bool:
     is_instance = not isinstance(extra, type)
     return is_instance and type(extra).__module__.partition(".")[0] in ("annotated_types", "pydantic")
@@ -102,9 +115,11 @@ def reporting(validate: Check) -> Check:
 
 
 def _rejection(error: Any) -> Misfit:
-    if not type(error).__module__.startswith("pydantic_core") or not hasattr(error, "errors"):
+    is_pydantics = type(error).__module__.startswith("pydantic_core") and hasattr(error, "errors")
+    details = error.errors() if is_pydantics else []  # an error in the declaration itself has none
+    if not details:
         return Unacceptable(f"is invalid: {str(error) or type(error).__name__}")
-    first = error.errors()[0]
+    first = details[0]
     path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
     return Unacceptable(f"is invalid: {first['msg'].removeprefix('Value error, ')}").within(path)
 
