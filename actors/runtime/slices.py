@@ -71,7 +71,8 @@ def without_pauses() -> Iterator[None]:
     """Keep `pause` from ending the slice, because the state is half changed. Only work under `steps` needs this."""
     current = getcurrent()
     assert type(current) is _Work
-    is_late, current.is_late = current.is_late, bool
+    is_late = current.is_late
+    current.is_late = _never_late
     try:
         yield
     finally:
@@ -96,6 +97,10 @@ def in_runs(items: Iterable[T], max_items: int = RUN_ITEMS) -> Iterator[list[T]]
     while run := list(islice(remaining, count)):
         yield run
         pause()
+
+
+def _never_late() -> bool:
+    return False
 
 
 def _timed_slice() -> Callable[[], bool]:
@@ -125,7 +130,7 @@ def steps(
             yield
     finally:
         if running:  # a suspended greenlet is never collected
-            running.is_late = bool
+            running.is_late = _never_late
             running.parent = getcurrent()
             running.throw()
 

@@ -127,7 +127,8 @@ class _ClassMethod:
         is_kept = sys.getrefcount(self._last) > 4  # `_last`, `_issued`, `_set_class` and the argument
         function = self._last
         if is_kept or function.__self__ is not owner:
-            function = self._last = self._bound(owner)
+            function = self._bound(owner)
+            self._last = function
         return function
 
     def _bound(self, owner: type) -> Any:

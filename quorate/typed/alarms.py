@@ -141,7 +141,8 @@ def restored_alarm(
     schema: SchemaInForce, view: Specification | None, alarm: Alarm, signature: Any, carried: Carried
 ) -> Alarm | str:
     """Return a saved alarm as this class would set it, or else why it cannot."""
-    name, cls = method_of(schema, alarm), schema.own.machine
+    name = method_of(schema, alarm)
+    cls = schema.own.machine
     problem = f"which {cls.__name__} does not define; keep the method until the alarm has fired"
     try:
         if hasattr(cls, name):

@@ -144,7 +144,8 @@ class Declared:
         Raises:
             WrongArgument: an argument fails a check.
         """
-        positional, named = list(args), dict(kwargs)
+        positional = list(args)
+        named = dict(kwargs)
         for at, checks in self.checks.items():
             parameter = self.parameters[at]
             if at < min(len(args), self._by_place):

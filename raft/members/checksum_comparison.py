@@ -202,10 +202,10 @@ class ChecksumComparison:
             tally.verdict = command
             if kind == STATE and is_awaited:
                 self._doubted_index = 0
-            if needs_audit:
-                self._audit = (
-                    _Audit(node.term, tally.index, tally.tables, usual, timeout_ms, now) if differing else None
-                )
+            if needs_audit and differing:
+                self._audit = _Audit(node.term, tally.index, tally.tables, usual, timeout_ms, now)
+            elif needs_audit:
+                self._audit = None
 
     def _current_audit(self) -> "_Audit | None":
         audit = self._audit
@@ -213,7 +213,8 @@ class ChecksumComparison:
 
     def _on_replay(self, report: ChecksumReport, now: int) -> None:
         """Record the table of a member's replay, and propose the verdict on the states once the replays allow one."""
-        node, audit = self._node, self._current_audit()
+        node = self._node
+        audit = self._current_audit()
         if audit is None or audit.index != report.index or audit.is_decided:
             return
         assert node.leading is not None
@@ -221,11 +222,13 @@ class ChecksumComparison:
         full = self._full_members()
         compared = [one for one in full if one in audit.states]
         awaited = [one for one in compared if one not in audit.replays]
-        table = audit.outcome(full, not any(one == node.id or node.leading.hears(one, now) for one in awaited))
+        expects_more = any(one == node.id or node.leading.hears(one, now) for one in awaited)
+        table = audit.outcome(full, is_complete=not expects_more)
         if table is None:
             return
-        standard = table or audit.states.get(node.id, audit.usual)
-        audit.is_decided = self._propose(verdict(STATE, audit.index, bool(table), standard), now)
+        has_majority = bool(table)
+        standard = table if has_majority else audit.states.get(node.id, audit.usual)
+        audit.is_decided = self._propose(verdict(STATE, audit.index, has_majority, standard), now)
         if audit.is_decided and standard != audit.usual:
             diverged = [one for one in compared if _differ(audit.states[one], standard)]
             self._tallies[STATE].diverged = diverged

@@ -42,15 +42,16 @@ class ArgumentChecks(NamedTuple):
 
 def checks_of(annotation: Any) -> ArgumentChecks | None:
     """Return the checks that an argument's annotation declares at any depth, or None if there are none."""
-    construction, validation = Construction(), Validation()
-    construct, validate = construction.of(annotation), validation.of(annotation)
-    if not (construction.needs_class or validation.needs_class or validation.has_bounds):
+    construction = Construction()
+    validation = Validation()
+    construct = construction.of(annotation)
+    validate = validation.of(annotation)
+    needs_class = construction.needs_class or validation.needs_class
+    if not (needs_class or validation.has_bounds):
         return None
-    return ArgumentChecks(
-        construct if construct and construction.needs_class else _unchanged,
-        validate or _unchanged,
-        construction.needs_class or validation.needs_class,
-    )
+    if not construction.needs_class:
+        construct = None  # the constructors would only repeat the bounds
+    return ArgumentChecks(construct or _unchanged, validate or _unchanged, needs_class)
 
 
 class _Compiler:
@@ -68,7 +69,8 @@ class _Compiler:
             inner, metadata = layer
             extras = validators.checks_in(metadata)
             return self._annotated(inner, extras, in_pydantic) if extras else self.of(inner, in_pydantic)
-        origin, parts = get_origin(annotation), get_args(annotation)
+        origin = get_origin(annotation)
+        parts = get_args(annotation)
         if origin in UNIONS:
             return self._union(parts, in_pydantic)
         if isinstance(origin, type):
@@ -76,8 +78,9 @@ class _Compiler:
             if not any(checks):
                 return None
             if issubclass(origin, abc.Mapping):
-                key, item, *_ = *checks, None  # a `Counter` names only its keys
-                return partial(_check_mapping, key or _unchanged, item or _unchanged)
+                check_key = checks[0]
+                check_item = checks[1] if len(checks) > 1 else None  # a `Counter` names only its keys
+                return partial(_check_mapping, check_key or _unchanged, check_item or _unchanged)
             if origin is tuple and ... not in parts:
                 return partial(_check_row, [check or _unchanged for check in checks])
             return partial(_check_items, checks[0] or _unchanged)
@@ -96,6 +99,14 @@ class _Compiler:
         if len(parts) == 2 and type(None) in parts:
             return partial(_check_optional, checks[0] or checks[1] or _unchanged)
         return partial(_check_union, [(_kind(part), check) for part, check in zip(parts, checks, strict=True)])
+
+    def _fields(self, cls: Any, annotations: dict[str, Any], in_pydantic: bool) -> Check | None:
+        default_tests = _default_tests(cls)
+        fields = []
+        for name, annotation in annotations.items():
+            if check := self.of(annotation, in_pydantic):
+                fields.append((name, check, default_tests[name]))
+        return partial(_check_fields, fields) if fields else None
 
     def _annotated(self, inner: Any, extras: list[Any], in_pydantic: bool) -> Check | None:
         raise NotImplementedError
@@ -141,13 +152,12 @@ class Validation(_Compiler):
         in_pydantic = in_pydantic or is_pydantic(cls)
         if in_pydantic and validators.has_hooks(cls):
             return None
-        default_tests = _default_tests(cls)
-        fields = [
-            (name, check, default_tests[name])
+        annotations = {
+            name: annotation
             for name, annotation, *_ in members_of(cls) or ()
-            if not validators.has_field_validator(cls, name) and (check := self.of(annotation, in_pydantic))
-        ]
-        return partial(_check_fields, fields) if fields else None
+            if not validators.has_field_validator(cls, name)
+        }
+        return self._fields(cls, annotations, in_pydantic)
 
 
 class Construction(_Compiler):
@@ -162,22 +172,17 @@ class Construction(_Compiler):
         return self.of(inner, in_pydantic)
 
     def _record(self, cls: Any, in_pydantic: bool) -> Check | None:
-        members = members_of(cls) or []
+        annotations = {name: annotation for name, annotation, *_ in members_of(cls) or ()}
         is_plain_dataclass = not is_pydantic(cls) and is_dataclass(cls)
         is_inside = is_pydantic(cls) or (in_pydantic and not is_plain_dataclass)
-        default_tests = _default_tests(cls)
-        fields = [
-            (name, check, default_tests[name])
-            for name, annotation, *_ in members
-            if (check := self.of(annotation, is_inside))
-        ]
-        steps: list[Check] = [partial(_check_fields, fields)] if fields else []
+        check_fields = self._fields(cls, annotations, is_inside)
+        steps = [check_fields] if check_fields else []
         if is_pydantic(cls):
-            has_methods = any(validators.has_field_validator(cls, name) for name, *_ in members)
+            has_methods = any(validators.has_field_validator(cls, name) for name in annotations)
             if has_methods or validators.has_hooks(cls) or validators.has_constraining_options(cls):
                 self.needs_class = True
             if not (in_pydantic and validators.config_of(cls).get("revalidate_instances") == "always"):
-                steps.append(reporting(partial(_construct, default_tests, in_pydantic)))
+                steps.append(reporting(partial(_construct, _default_tests(cls), in_pydantic)))
         elif is_plain_dataclass:
             if hasattr(cls, "__post_init__"):
                 self.needs_class = True
@@ -185,7 +190,8 @@ class Construction(_Compiler):
             if in_pydantic:  # pydantic does not look inside an instance
                 validation = Validation()
                 steps.append(validation.of(cls) or _unchanged)
-                self.needs_class = self.needs_class or validation.needs_class
+                if validation.needs_class:
+                    self.needs_class = True
         return partial(_in_order, steps) if steps else None
 
 
@@ -205,21 +211,30 @@ def _has_described_bounds(kind: Kind) -> bool:
 
 def _checks_within(annotation: Any) -> Iterable[Any]:
     """Yield the bounds and validators of an annotation and of its type arguments."""
-    inner, metadata = unwrapped(annotation) or (None, ())
-    yield from validators.checks_in(metadata)
-    for part in get_args(annotation) if inner is None else [inner]:
-        yield from _checks_within(part)
+    layer = unwrapped(annotation)
+    if layer is None:
+        for part in get_args(annotation):
+            yield from _checks_within(part)
+    else:
+        inner, metadata = layer
+        yield from validators.checks_in(metadata)
+        yield from _checks_within(inner)
 
 
 def _default_tests(cls: Any) -> dict[str, _IsDefault]:
     """Return, for each field of a record, the test of whether it has been left at its default."""
     if hasattr(cls, "model_fields_set"):
         return {name: partial(_is_unset, name) for name in cls.model_fields}
-    members = members_of(cls) or ()
-    defaults = {name: default() if default and is_constant else MISSING for name, _, default, is_constant in members}
-    if is_pydantic(cls):  # the dataclass knows only the `Field(...)`
-        defaults = {name: cls.__pydantic_fields__[name].default for name in defaults}
-    return {name: partial(_equals, MISSING if issubclass(cls, dict) else each) for name, each in defaults.items()}
+    tests: dict[str, _IsDefault] = {}
+    for name, _, make_default, is_constant in members_of(cls) or ():
+        if is_pydantic(cls):
+            default = cls.__pydantic_fields__[name].default  # the dataclass knows only the `Field(...)`
+        elif make_default and is_constant and not issubclass(cls, dict):
+            default = make_default()
+        else:
+            default = MISSING
+        tests[name] = partial(_equals, default)
+    return tests
 
 
 def _is_unset(name: str, record: Any, _: Any) -> bool:
@@ -312,7 +327,10 @@ def _check_fields(fields: list[tuple[str, Check, _IsDefault]], record: Any) -> A
         if is_dict and name not in record:
             continue
         value = record[name] if is_dict else getattr(record, name)
-        if not is_default(record, value) and (checked := _at(f".{name}", check, value)) is not value:
+        if is_default(record, value):
+            continue
+        checked = _at(f".{name}", check, value)
+        if checked is not value:
             changed[name] = checked
     if not changed:
         return record

@@ -88,8 +88,11 @@ class Audit:
         if not self._bases:
             return
         self._entries += self._logged_up_to(min(saved.index, self._node.log.applied_index))
-        while self._bases and sum(len(each.data) + ENTRY_BYTES for each in self._entries) > MAX_KEPT_BYTES:
+        while self._kept_bytes() > MAX_KEPT_BYTES:
             self._keep(self._bases[1:])
+
+    def _kept_bytes(self) -> int:
+        return sum(len(each.data) + ENTRY_BYTES for each in self._entries)
 
     def _logged_up_to(self, last_index: int) -> list[Entry]:
         kept_index = self._bases[0].index + len(self._entries)
@@ -97,7 +100,10 @@ class Audit:
 
     def _keep(self, bases: list[_Base]) -> None:
         self._bases = bases
-        self._entries = [each for each in self._entries if each.index > bases[0].index] if bases else []
+        if bases:
+            self._entries = [each for each in self._entries if each.index > bases[0].index]
+        else:
+            self._entries = []
 
     def _newest_base(self) -> list[_Base]:
         """Return the newest snapshot as a base; nothing if the file is unreadable, or no audit is possible."""
@@ -109,9 +115,10 @@ class Audit:
         if newest is None:
             return [_Base(0, node.log.configurations.at(0).feature_level, None)]
         try:
-            return [_Base(newest.index, newest.configuration.feature_level, Rereadable(self._read_snapshot(newest)))]
+            chunks = self._read_snapshot(newest)
         except Exception:  # whoever needs the snapshot itself reports that
             return []
+        return [_Base(newest.index, newest.configuration.feature_level, Rereadable(chunks))]
 
     def _follow_comparisons(self) -> None:
         """Move on to a later base at each comparison, unless an earlier one has left a difference unresolved."""
@@ -123,7 +130,8 @@ class Audit:
                 self._keep(self._newest_base())
         elif self._compared_index != self._state.index:
             self._compared_index = self._state.index
-            if not (self._bases and (self._checksums.audited or self._checksums.disputes)):
+            is_unresolved = bool(self._checksums.audited or self._checksums.disputes)
+            if not (self._bases and is_unresolved):
                 self._keep(self._bases[-1:] + self._newest_base())
 
     # As a duty
@@ -163,7 +171,8 @@ class Audit:
         if self._bases and self._bases[0].index < index:
             base = self._bases[0]
             try:
-                table = self._replay(base, (self._entries + self._logged_up_to(index))[: index - base.index])
+                entries = self._entries + self._logged_up_to(index)
+                table = self._replay(base, entries[: index - base.index])
             except Exception as error:
                 logger.warning("could not replay the log of {} to check its state: {!r}", self._typed.name, error)
         if not self._is_wanted(index):

@@ -144,7 +144,8 @@ class Checksums:
         """
         verdict = kind, index, has_majority, table
         is_binding = kind != AUDIT
-        kind = kind if is_binding else STATE
+        if not is_binding:
+            kind = STATE
         own_index, own = self.tables.get(kind, (0, b""))
         if kind == STATE:
             self._verdict = verdict if own_index < index else None
@@ -153,7 +154,8 @@ class Checksums:
             if has_majority:
                 self.audited = None
             elif not is_binding:
-                self.audited = (index, own) if own_index == index else self.audited
+                if own_index == index:
+                    self.audited = index, own
                 return False
         before = self.disputes.get(kind)
         where = difference(kind, own, table) if own_index == index else before or ""
