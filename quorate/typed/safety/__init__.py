@@ -27,6 +27,7 @@ A refused class has changed nothing, so the previous release still starts. Read 
     migration.py       runs `migrate` on a copy, before a version takes effect; `replica_copy.py` makes the copy
     checksums.py       what the members compare, and how one judges itself
     audit.py           replays the log when states differ, because the majority's may be the wrong one
+    spare_work.py      runs the slices of an audit, or of a trial of `migrate`, beside the member's work
     schema_file.py     the schema as JSON, so that `quorate check` finds a bad edit before the deploy
 
 The leader's part exchanges messages and proposes entries, so it is in the core, to which schemas and checksums are

@@ -10,7 +10,7 @@ its storage has deleted it, and keeps the entries that follow it after the log h
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -23,6 +23,7 @@ from quorate.raft.membership import Configuration
 from ..snapshots import Rereadable
 from .checksums import difference
 from .second_replay import discard, isolate
+from .spare_work import SpareWork
 
 if TYPE_CHECKING:
     from quorate.actors.supervision.runner import Slicer
@@ -78,8 +79,7 @@ class Audit:
         self._restores = -1  # the count to which the bases belong
         self._compared_index = 0
         self._audited_index = 0  # of the last replay that has begun
-        self._steps: Generator[None, None, None] | None = None
-        self._step_ms = 0
+        self._work = SpareWork()
 
     # The bases
 
@@ -140,27 +140,18 @@ class Audit:
         """Return when to continue the replay."""
         self._follow_comparisons()
         audited = self._checksums.audited
-        if audited is not None and audited[0] != self._audited_index and self._steps is None:
+        if audited is not None and audited[0] != self._audited_index and not self._work.is_busy:
             self._audited_index = audited[0]
-            self._steps = self._slicer.steps(lambda: self._audit(*audited))
-        return None if self._steps is None else max(now, self._step_ms)
+            self._work.begin(lambda: self._audit(*audited), self._slicer)
+        return self._work.deadline(now)
 
     def settle(self, now: int) -> None:
         """Replay for one slice."""
-        if self._steps is None or now < self._step_ms:
-            return
-        try:
-            next(self._steps)
-        except StopIteration:
-            self._steps = None
-        else:
-            self._step_ms = now + self._slicer.rest_ms()
+        self._work.advance(now)
 
     def close(self) -> None:
         """Abandon the replay, and close the snapshots."""
-        if self._steps is not None:
-            self._steps.close()
-            self._steps = None
+        self._work.cancel()
         self._keep([])
 
     # The replay

@@ -17,7 +17,7 @@ state.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -33,6 +33,7 @@ from quorate.raft.members.machine_versions import MAX_PAUSE
 
 from ..errors import WrongState
 from .replica_copy import ReplicaCopy
+from .spare_work import SpareWork
 
 if TYPE_CHECKING:
     from quorate.raft.driver.ports import Clock
@@ -117,8 +118,7 @@ class Migration:
         self._is_tried = False
         self._timeout_ms: int = node.config.election_timeout_ms
         self._trial: _Trial | None = None
-        self._steps: Generator[None, None, None] | None = None  # work on the leader's copy, beside applying
-        self._step_ms = 0  # when the next of them is due
+        self._spare_work = SpareWork()  # on the leader's copy
         self._problem = ""  # of the last trial as leader
         self._retry_ms: int | None = None
         self._has_stalled = False
@@ -216,13 +216,13 @@ class Migration:
     def _ready_trial(self, now: int) -> _Trial | None:
         """Begin or continue the leader's trial, and return it if its copy has caught up."""
         if self._trial is None:
-            if self.work.is_busy or self._steps is not None:
+            if self.work.is_busy or self._spare_work.is_busy:
                 return None
             self._trial = _Trial(self._copy(), self._node.term, now, now)
             self.work.begin(self._trial.copy.capture)
         self._trial.asked_ms = now
         self.settle(now)
-        return None if self.work.is_busy or self._steps is not None else self._trial
+        return None if self.work.is_busy or self._spare_work.is_busy else self._trial
 
     def _rehearse(self, copy: ReplicaCopy, clock: Clock, commands: Sequence[bytes], now: int) -> str:
         """Apply the rest of the log and then `commands` to the copy; return why that fails, or "".
@@ -255,10 +255,9 @@ class Migration:
         return problem
 
     def _end_trial(self) -> None:
-        if self._steps is not None:
-            self._steps.close()
+        self._spare_work.cancel()
         if self._trial is not None:
-            self._steps = self.work.slicer.steps(self._trial.copy.discard)
+            self._spare_work.begin(self._trial.copy.discard, self.work.slicer)
             self._trial = None
 
     def close(self) -> None:
@@ -278,24 +277,15 @@ class Migration:
         """Return when to continue the leader's copy."""
         if self._trial is not None:
             self._follow(now)
-        if self._steps is not None:
-            return max(now, self._step_ms)
+        if self._spare_work.is_busy:
+            return self._spare_work.deadline(now)
         return now if self._trial is not None and self._trial.copy.is_behind else None
 
     def settle(self, now: int) -> None:
         """Work on the leader's copy for one slice."""
-        if self._steps is None:
-            if self._trial is None or not self._trial.copy.is_behind:
-                return
-            self._steps = self.work.slicer.steps(self._trial.copy.catch_up)
-        elif now < self._step_ms:
-            return
-        try:
-            next(self._steps)
-        except StopIteration:
-            self._steps = None
-        else:
-            self._step_ms = now + self.work.slicer.rest_ms()
+        if not self._spare_work.is_busy and self._trial is not None and self._trial.copy.is_behind:
+            self._spare_work.begin(self._trial.copy.catch_up, self.work.slicer)
+        self._spare_work.advance(now)
 
     def _follow(self, now: int) -> None:
         """Queue the newly applied entries for the leader's copy, or end the trial if its result is no longer needed."""
