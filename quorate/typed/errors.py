@@ -20,9 +20,14 @@ class WrongArgument(UsageError, TypeError):
 class WrongState(UsageError, TypeError):
     """A field holds a value that its annotation does not allow, so the state cannot be saved in a snapshot.
 
-    A command that stores such a value fails, so it comes from `migrate`, or from an entry below feature level 8. The
-    message names the field.
+    A command that stores such a value fails, so it comes from `__init__`, from `migrate`, or from an entry below
+    feature level 8. The message names the field.
+
+    Attributes:
+        public_text: the field and the remedy, without anything from the state, for a member's status; or "".
     """
+
+    public_text = ""
 
 
 class CommandFailed(NoEffect):

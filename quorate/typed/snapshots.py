@@ -184,15 +184,9 @@ def _joined(batch: Iterable[bytes]) -> Iterator[bytes]:
 
 def wrong_state(machine: str, name: str, misfit: Misfit) -> WrongState:
     """Return the error for a field that cannot be saved."""
-    error = _UnsaveableField(f"{machine}: {misfit.describe(name)}, or snapshots cannot be restored; {_REPAIR_FIRST}")
+    error = WrongState(f"{machine}: {misfit.describe(name)}, or snapshots cannot be restored; {_REPAIR_FIRST}")
     error.public_text = f"the field {name} of {machine} holds a value that cannot be saved; {_REPAIR_FIRST}"
     return error
-
-
-class _UnsaveableField(WrongState):
-    """Its `public_text` quotes nothing from the state, so a member's status may show it."""
-
-    public_text = ""
 
 
 class UnreadableField(PortableError, ValueError):
