@@ -71,6 +71,7 @@ _BYSTANDERS = {
 }
 _DATA_LOADERS = frozenset(("zoneinfo", "pytz", "dateutil", "linecache", "gettext", "pydantic"))  # on first use
 
+_OWN_PACKAGES = (__package__, "quorate.system")  # their frames lie between the user's, and are no part of the call
 _PUBLIC_MODULES = {_OS: "os", "_io": "io", "_socket": "socket", "_uuid": "uuid"}
 _LIBRARIES = tuple(os.path.normcase(sysconfig.get_path(name)) for name in ("stdlib", "purelib"))
 _FORWARDS_ARGUMENTS = CO_VARARGS | CO_VARKEYWORDS
@@ -152,7 +153,7 @@ class Guard:
         frames = []
         frame: FrameType | None = sys._getframe(1)
         while frame is not None and frame is not self._caller:
-            if frame.f_globals.get("__package__") != __package__:
+            if frame.f_globals.get("__package__") not in _OWN_PACKAGES:
                 frames.append(frame)
             frame = frame.f_back
         if frame is None:

@@ -356,6 +356,30 @@ def test_observing_decorator_passes_but_does_not_excuse_its_function(running, pa
     assert "uuid.uuid4" in failure(running(observed(lambda: uuid.uuid4())))
 
 
+SAMPLING_TIMER = """
+import random
+
+def timed(function):
+    def wrapper(*args, **kwargs):
+        random.uniform(0, 1)
+        return function(*args, **kwargs)
+    return wrapper
+"""
+
+
+def test_observing_decorator_may_draw_its_own_sample(passes):
+    library = {"__name__": "statsd"}
+    exec(SAMPLING_TIMER, library)
+
+    passes(library["timed"](lambda: None))
+
+
+def test_traceback_ends_in_the_function_that_draws(running, caplog):
+    failure(running(lambda: random.uniform(0, 1)))
+
+    assert "(uniform " in caplog.text
+
+
 def test_lazy_import_passes(passes, tmp_path, monkeypatch):
     (tmp_path / "imported_late.py").write_text("import os, time\nSTARTED = time.time(), os.getenv('HOME')")
     monkeypatch.syspath_prepend(tmp_path)
