@@ -331,6 +331,14 @@ def test_a_pattern_with_a_typo_is_reported():
             send()
 
 
+def test_an_error_of_the_environment_is_not_blamed_on_the_argument(tmp_path):
+    machine, received = echo_machine(Annotated[str, AfterValidator(lambda name: (tmp_path / name).read_text())])
+    for send in (lambda: do(machine, "echo", "absent"), lambda: call(machine, "echo", {"value": "absent"})):
+        with pytest.raises(FileNotFoundError):
+            send()
+    assert not received
+
+
 class Upload(BaseModel):
     data: Base64Bytes
     sums: Json[list[Doubled]] = []
