@@ -51,7 +51,7 @@ from .safety.in_force import SchemaInForce
 from .safety.schema import FIELDS, Key, Schema, label
 from .safety.state_shape import StateFit, StateShape, state_difference
 from .specification import Specification
-from .transactions.manager import Containers, SawDeleted, Transactions, Unsavable, eagerly
+from .transactions.manager import Containers, SawDeleted, Transactions, Unsaveable, eagerly
 from .wall_time import WallTime
 
 HELPERS = ("now", "uuid", "random")
@@ -232,7 +232,7 @@ class Replica:
             if not (known.are_commands and self._contains(machine, error)):
                 raise
             self.failures.add(machine.name, f"command {declared.name}", error)
-            if isinstance(error, Nondeterministic | Unsavable):
+            if isinstance(error, Nondeterministic | Unsaveable):
                 return answers.located(str(error))
             return answers.FAILED_WITHOUT_EFFECT if self.transactions.are_on else answers.FAILED
 
@@ -329,7 +329,7 @@ class Replica:
             self.failures.add(machine.name, f"alarm {name}", error)
 
     def _contains(self, machine: Replicated, error: Exception) -> bool:
-        if isinstance(error, Nondeterministic | Unsavable):
+        if isinstance(error, Nondeterministic | Unsaveable):
             return True  # even with `stop_on_error`, or an upgrade to this level could stop a cluster that worked
         return not (self.is_first or machine._stops_on_error or stops_member(error, self.level))
 

@@ -32,7 +32,7 @@ T = TypeVar("T")
 MAX_SEARCHED = 100_000  # objects; beyond that, checking the whole state is hardly slower
 
 
-class Unsavable(Exception):
+class Unsaveable(Exception):
     """A command or an alarm has stored a value that a snapshot could not save."""
 
 
@@ -77,7 +77,7 @@ class Transaction(Journal):
             raise SawDeleted
 
     def commit(self) -> None:
-        """Keep the changes; raise `Unsavable` if a snapshot could not save them."""
+        """Keep the changes; raise `Unsaveable` if a snapshot could not save them."""
         current.reset(self._token)
         self._token = None
         if self.has_seen_deleted:
@@ -112,7 +112,7 @@ class Transaction(Journal):
             try:
                 if values is not None:
                     manager.admit_record(record, values, admission)
-            except Unsavable:
+            except Unsaveable:
                 if not self._may_have_removed(record):
                     raise
                 manager.check_whole(self._fields, admission)
@@ -124,7 +124,7 @@ class Transaction(Journal):
             except Misfit as misfit:
                 name = next((name for name, value in self._fields.items() if value is container), "")
                 if container._rule.is_certain and (name or not self._may_have_removed(container)):
-                    raise _unsavable_in(container, name, misfit) from None
+                    raise _unsaveable_in(container, name, misfit) from None
                 manager.check_whole(self._fields, admission)
                 return
 
@@ -133,7 +133,7 @@ class Transaction(Journal):
         before = self._before
         for name in sorted(fields.keys() ^ before.keys()):
             problem = Unacceptable("must be a field" if name in fields else "must not be deleted")
-            raise _unsavable(name, problem)
+            raise _unsaveable(name, problem)
         for name, value in fields.items():
             if value is not before[name]:
                 self._manager.admit_field(fields, name, admission)
@@ -159,18 +159,18 @@ def _put_back_rules(admission: Admission, *_: None) -> None:
         container._rule = rule
 
 
-def _unsavable(what: str, misfit: Misfit) -> Unsavable:
-    return Unsavable(f"{misfit.describe(what)}; a snapshot could not save that, so correct the code or the annotation")
+def _unsaveable(what: str, misfit: Misfit) -> Unsaveable:
+    return Unsaveable(f"{misfit.describe(what)}; a snapshot could not save that, so correct the code or the annotation")
 
 
-def _unsavable_in(container: Any, field: str, misfit: Misfit) -> Unsavable:
+def _unsaveable_in(container: Any, field: str, misfit: Misfit) -> Unsaveable:
     """Name a container by its field or, if it is nested, by its type: finding its path would take a search."""
     if field:
-        return _unsavable(field, misfit)
+        return _unsaveable(field, misfit)
     if misfit.where.startswith("[…]"):
         misfit.where = misfit.where.removeprefix("[…]")
-        return _unsavable(f"in a {container._rule.text}, an item", misfit)
-    return _unsavable(f"a {container._rule.text}", misfit)
+        return _unsaveable(f"in a {container._rule.text}, an item", misfit)
+    return _unsaveable(f"a {container._rule.text}", misfit)
 
 
 def _are_same(fields: dict[str, Any], before: dict[str, Any]) -> bool:
@@ -345,7 +345,7 @@ class Transactions:
         dispose(garbage)
 
     def check_whole(self, fields: dict[str, Any], begun: Admission) -> None:
-        """Complete a commit by admitting the whole state; raise `Unsavable` if a snapshot could not save it."""
+        """Complete a commit by admitting the whole state; raise `Unsaveable` if a snapshot could not save it."""
         admission = Admission(is_strict=True, new=None)
         admission.replaced = begun.replaced
         self.containers = Containers.MIXED  # after a rollback, they would remember the wrong rules
@@ -360,7 +360,7 @@ class Transactions:
             fields[name] = admission.admit(self._rules.of(self.specification.attributes[name].kind), fields[name])
             admission.finish()
         except Misfit as misfit:
-            raise _unsavable(name, misfit) from None
+            raise _unsaveable(name, misfit) from None
 
     def admit_record(self, record: Any, before: tuple[Any, ...], admission: Admission) -> None:
         """Admit the changed fields of a record that is older than the transaction."""
@@ -373,7 +373,7 @@ class Transactions:
             rule.admit_contents(record, admission, before)
             admission.finish()
         except Misfit as misfit:
-            raise _unsavable(kind.text if misfit.where else "the state", misfit) from None
+            raise _unsaveable(kind.text if misfit.where else "the state", misfit) from None
 
     def query(self, fields: dict[str, Any], run: Callable[[], bytes]) -> bytes:
         """Run a query, and undo whatever it has changed.
