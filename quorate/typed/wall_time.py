@@ -54,7 +54,10 @@ class WallTime:
         return (int.from_bytes(self._draw()[:7]) >> 3) / (1 << 53)
 
     def _put_back(self, _: None, old: tuple[bytes, int, tuple[int, int]]) -> None:
-        self.seed, self.entries, self._draws = old
+        seed, entries, draws = old
+        self.seed = seed
+        self.entries = entries
+        self._draws = draws
 
     def _draw(self) -> bytes:
         if (journal := current.get()) is not None:

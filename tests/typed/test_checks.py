@@ -161,6 +161,20 @@ def test_a_record_inside_a_model_is_validated_once(cls):
         call(machine, "echo", {"value": {"inner": [None, {"cents": -1}]}})
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_a_deprecated_field_is_checked_like_any_other():
+    class Tips(BaseModel):
+        cents: list[PositiveInt] = Field(deprecated=True)
+
+    machine, _ = echo_machine(Tips)
+    tips = Tips(cents=[1])
+
+    assert do(machine, "echo", tips) == tips
+    tips.cents.append(-1)
+    with pytest.raises(WrongArgument, match="cents"):
+        do(machine, "echo", tips)
+
+
 def test_each_level_of_a_recursive_model_is_validated_once():
     result = call(echo_machine(Chain)[0], "echo", {"value": {"cents": 1, "next": {"cents": 2, "next": {"cents": 3}}}})
     assert result == {"cents": 2, "next": {"cents": 4, "next": {"cents": 6, "next": None}}}

@@ -417,6 +417,7 @@ def test_items_of_a_large_dict_contain_only_pairs():
     found = run(shop, lambda self: [each in self.counts[0].items() for each in [(1, 0), [1, 0], (1, 0, 0), 1]])
 
     assert found == [True, False, False, False]
+    assert run(shop, lambda self: self.counts[0].items().mapping[1]) == 0
 
 
 def test_record_cannot_change_its_class():

@@ -19,6 +19,7 @@ from ..containers import Natural, OneOf, OrNone
 from ..encoding import REQUEST_2, Misfit, Unacceptable
 from ..kinds import Kind
 from ..scalars import Choice, Member
+from ..transactions.barriers import set_in_model
 from . import validators
 from .bounds import bounds_in, check_value
 from .validators import Check, encoder_of, is_pydantic, is_validator, reporting
@@ -339,8 +340,9 @@ def _check_fields(fields: list[tuple[str, Check, _IsDefault]], record: Any) -> A
     if isinstance(record, tuple):
         return record._replace(**changed)  # type: ignore[attr-defined]
     record = copy(record)
+    set_field = set_in_model if hasattr(type(record), "model_fields_set") else object.__setattr__
     for name, value in changed.items():
-        object.__setattr__(record, name, value)
+        set_field(record, name, value)
     return record
 
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from copy import copy
 from itertools import chain, filterfalse, repeat
 from operator import eq, ne
+from types import MappingProxyType
 from typing import Any, ClassVar
 
 from .journal import current
@@ -132,6 +133,10 @@ class _View:
 
     _method: ClassVar[str]
     _mapping: Any
+
+    @property
+    def mapping(self) -> MappingProxyType[Any, Any]:
+        return MappingProxyType(self._mapping)
 
     def __iter__(self) -> Iterator[Any]:
         return self._with_keys(iter)
