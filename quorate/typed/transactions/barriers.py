@@ -248,7 +248,7 @@ def _may_stay_blank(cls: Any) -> bool:
     if not dataclasses.is_dataclass(cls):
         return False
     fields = dataclasses.fields(cls)
-    has_init = cls.__dataclass_params__.init  # type: ignore[attr-defined]
+    has_init = cls.__dataclass_params__.init  # type: ignore[union-attr]
     return all(field.default is not dataclasses.MISSING and not (has_init and field.init) for field in fields)
 
 

@@ -275,7 +275,8 @@ class JournaledOrderedDict(_Dict, OrderedDict[Any, Any]):
         if self._deferral is not None:
             return self._pop_first(iter(self))
         if journal is not None:
-            journal.log((_put_first, self, *next(iter(self.items()))))
+            key, value = next(iter(self.items()))
+            journal.log((_put_first, self, key, value))
         return OrderedDict.popitem(self, last=False)
 
     def move_to_end(self, key: Any, last: bool = True) -> None:
