@@ -5,7 +5,6 @@ each node has stopped, and which links were cut.
 """
 
 from collections import defaultdict
-from math import inf
 
 import msgpack
 
@@ -61,13 +60,11 @@ class Onlooker:
         self._windows = {}  # by the index and term of a seal
         self._stopping = defaultdict(dict)  # by site and run: the index that a clean stop must save
         self._noted = defaultdict(set)  # by site and its count of power losses: the calls whose checksums it has
-        self._writing = {}  # by site: its durable index, and since when a write beyond that has been pending
         self._leaders = {}  # by call: the site that has committed it, its run, and when
 
     def after_batch(self, site):
         self._note_faults()
         node = site.host.node
-        self._follow_writes(site)
         if node.leading is not None:
             self._follow_appends(site)
             if node.transfer is not None:
@@ -117,18 +114,6 @@ class Onlooker:
             if host.actor is None or host.is_paused or service.network.network_conditions.drop:
                 self._broken_s[host.id] = now_s
 
-    def _follow_writes(self, site):
-        log = site.host.node.log
-        if log.durable_index >= log.last_index:
-            self._writing.pop(site, None)
-        elif self._writing.get(site, (None,))[0] != log.durable_index:
-            self._writing[site] = log.durable_index, self._service.now_s()
-
-    def _is_stalled(self, site, since_s):
-        """Whether one write has kept a replica from storing a leader's mark, and so from answering, all the time."""
-        _, began_s = self._writing.get(site, (None, inf))
-        return began_s <= since_s and self._service.now_s() - began_s >= self._service.timeout_s
-
     def _follow_appends(self, site):
         node = site.host.node
         log = node.log
@@ -143,10 +128,7 @@ class Onlooker:
 
     def _window(self, leader, index):
         """Return the entries that a leader's seal may leave to other code, if any."""
-        marked_s = self._marked_s[leader.host.node.term]
-        reached = [
-            site for site in self._reached(leader, marked_s) if site is leader or not self._is_stalled(site, marked_s)
-        ]
+        reached = self._reached(leader, self._marked_s[leader.host.node.term])
         if any(map(self._is_holder, reached)):
             return None
         return Window(

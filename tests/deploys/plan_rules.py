@@ -151,7 +151,8 @@ class PlanRules:
         has_disagreed = any(each.at_fence and each.at_fence.has_disagreed for each in self._reports.values())
         waited_ms = node.now - self._served_ms
         for id in sorted(set(self._replicas).difference(answered)):
-            timeouts = 10 if has_disagreed or self._switching.leader.hears(id, node.now) else 1
+            is_stalled = node.now - self._switching.present_ms.get(id, -inf) <= self._timeout_ms
+            timeouts = 10 if has_disagreed or is_stalled or self._switching.leader.hears(id, node.now) else 1
             self._forbid(waited_ms < timeouts * self._timeout_ms, f"gives up on {id} after {waited_ms} ms")
 
     def _check_mark(self, mark):

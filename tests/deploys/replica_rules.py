@@ -78,7 +78,7 @@ class ReplicaRules:
         return self._plan_term == self._node.term and self._node.now - self._plan_ms <= timeouts * self._timeout_ms
 
     def _receive(self, receive, note, now):
-        if note.kind == PLAN and self._node.leading is None:
+        if note.kind == PLAN and note.term == self._node.term and self._node.leading is None:
             with suppress(TypeError):  # a drill sends garbage
                 self._adopt(decode_plan(note.content))
         receive(note, now)

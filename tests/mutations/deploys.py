@@ -120,6 +120,16 @@ DEPLOYS = (
         "tests/typed/test_switches.py",
     ),
     Mutation(
+        "holder with a stalled disk counts as absent",
+        (("quorate/typed/releases/switching.py", "is_heard or is_stalled or", "is_heard or"),),
+        "tests/typed/test_switches.py",
+    ),
+    Mutation(
+        "candidate with a stalled disk ignores the leader's plan",
+        (("raft/members/releases.py", "not in (PLAN, PRESENT)", "!= PRESENT"),),
+        "tests/typed/test_switches.py",
+    ),
+    Mutation(
         "first command of a term passes the fence",
         (
             ("raft/driver/server.py", "self._prepare_term(now)", "pass"),

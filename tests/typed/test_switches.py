@@ -5,6 +5,7 @@ import pytest
 from quorate.actors.client.deadline import Deadline
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import ChangeInProgress, InvalidChange, NotLeader, ReadFailed
+from quorate.raft.features import RELEASE_LEVEL
 from quorate.raft.machines.session_commands import CLOCK, in_session, register
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
@@ -466,6 +467,57 @@ def test_digest_in_the_log_still_refuses_a_replay_after_a_restart(pair):
     for _ in range(2):
         pair.cluster.run_until(lambda: "changes the field total" in pair.why_not_ready("n2"), timeout_ms=30_000)
         pair.start(DEARER, "n2")
+
+
+def lose_leader_beside_a_stalled_holder(stall_timeouts, **settings):
+    """Stall the last holder's disk before an election; return the revenue, and the election timeouts that it took."""
+    with new_shop(5, witnesses=["n4", "n5"], **settings) as shop:
+        cluster = shop.cluster
+        cluster.elect("n2")
+        shop.deploy(DEARER, "n3")
+        shop.call("tip", 100)
+        cluster.run(10)
+        cluster.stall_disk("n1", stall_timeouts * cluster.election_timeout_ms)
+        cluster.kill("n2")
+        cluster.run_until(lambda: cluster.leader() == "n3")
+        began_ms = cluster.now_ms
+        cluster.run_until(lambda: cluster.leader() and shop.holds(cluster.leader()), timeout_ms=60_000)
+        return shop.query(cluster.leader(), "revenue"), (cluster.now_ms - began_ms) / cluster.election_timeout_ms
+
+
+def test_holder_that_cannot_store_the_new_term_keeps_its_entries():
+    revenue, waited = lose_leader_beside_a_stalled_holder(stall_timeouts=9)
+
+    assert revenue == 180
+    assert waited > 3
+
+
+def test_holder_whose_disk_is_stuck_is_awaited_for_ten_election_timeouts():
+    revenue, waited = lose_leader_beside_a_stalled_holder(stall_timeouts=1000)
+
+    assert revenue == 178
+    assert 10 <= waited < 12
+
+
+def test_stalled_holder_sends_no_note_that_the_previous_release_would_reject():
+    revenue, waited = lose_leader_beside_a_stalled_holder(stall_timeouts=9, feature_level=RELEASE_LEVEL)
+
+    assert revenue == 178
+    assert waited < 3
+
+
+def test_holder_that_cannot_store_its_own_campaign_keeps_its_entries(pair):
+    cluster = pair.cluster
+    pair.deploy(DEARER, "n2")
+    pair.call("tip", 100)
+    cluster.expect_success(cluster.transfer("n2"))
+    cluster.run_until(lambda: cluster.node("n2").transfer is not None)  # it hands the leadership back
+
+    cluster.stall_disk("n1", 8 * cluster.election_timeout_ms)
+    cluster.run(7 * cluster.election_timeout_ms)
+    assert cluster.node("n1").term > cluster.node("n2").term
+
+    assert pair.call("pay", 100) == 270
 
 
 def test_code_that_has_disagreed_waits_longer_for_a_holder_that_is_paused(pair):

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, Protocol
 from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
 from quorate.raft.errors import ProposalRefused
-from quorate.raft.features import RELEASE_LEVEL
+from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
 from quorate.raft.members.machine_versions import other_replicas
-from quorate.raft.members.releases import PLAN, REPORT, RESULTS, ReleaseNote
+from quorate.raft.members.releases import PLAN, PRESENT, REPORT, RESULTS, ReleaseNote
 
 from . import reports
 from .entries import Seal, backwards
@@ -229,8 +229,13 @@ class Rollout:
     # Messages
 
     def on_release_note(self, note: ReleaseNote, now: int) -> None:
-        """Record a report, a plan or the leader's checksums."""
+        """Record a report, a plan, the leader's checksums, or that a replica is present."""
         node = self._node
+        is_mute = not node.outbox.hard_state_is_durable
+        if note.kind == PLAN and is_mute and node.configuration.feature_level >= TRANSACTION_LEVEL:
+            node.outbox.send(note.sender, ReleaseNote(node.id, note.term, PRESENT, b""))
+        if note.term != node.term:
+            return
         try:
             if note.kind == RESULTS:
                 self._guard.add_notes(note.content)
@@ -240,6 +245,8 @@ class Rollout:
             elif note.kind == REPORT and (switching := self._begin_switching()) is not None:
                 switching.receive(note.sender, reports.decode_report(note.content), now)
                 self._due_ms = now
+            elif note.kind == PRESENT and (switching := self._current_switching()) is not None:
+                switching.present_ms[note.sender] = now
         except (ValueError, TypeError):
             node.drop("malformed", "the content of a release note")
 

@@ -75,6 +75,7 @@ class Switching:
     Attributes:
         fence: while there is one, the leader appends no commands.
         reports: the latest report of each replica that has reported recently, including the leader.
+        present_ms: when each replica last said that it is present, but waits for its disk; see `ReleaseNote`.
     """
 
     def __init__(
@@ -91,6 +92,7 @@ class Switching:
         self.leader = leader
         self.fence: Fence | None = None
         self.reports: Reports = {}
+        self.present_ms: dict[str, int] = {}
         self._node = leader.node
         self._timeout_ms: int = leader.node.config.election_timeout_ms
         self._last_call_ms: int = LAST_CALL_HEARTBEATS * leader.node.config.heartbeat_interval_ms
@@ -260,7 +262,8 @@ class Switching:
                 continue
             is_heard = self.leader.hears(id, now)
             is_restoring = is_heard and id != self._node.id and self.leader.progress[id].restoring is not None
-            grace = REPLAYING_GRACE if is_heard or is_risky else ABSENT_GRACE
+            is_stalled = id in self.present_ms and now - self.present_ms[id] <= self._timeout_ms
+            grace = REPLAYING_GRACE if is_heard or is_stalled or is_risky else ABSENT_GRACE
             if is_restoring or is_last_call or now - self._served_ms < grace * self._timeout_ms:
                 awaited.append(id)
         return awaited
