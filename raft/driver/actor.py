@@ -197,7 +197,7 @@ class RaftActor:
         if duties or hasattr(machine, "due") or hasattr(machine, "amendment"):
             from .log_timer import LogTimer
 
-            self._log_timer = LogTimer(node, machine, duties)
+            self._log_timer = LogTimer(node, machine, duties, self._may_tick)
         self._blocking_queries: "BlockingQueries | None" = None
         if hasattr(machine, "watcher"):
             from .blocking_queries import BlockingQueries, StopWaiting, WaitFor
@@ -214,6 +214,9 @@ class RaftActor:
             self._restore(newest)
         self._now = self._clock.now_ms()
         self.on_drained()
+
+    def _may_tick(self) -> bool:
+        return True
 
     def on_receive(self, message: object) -> None:
         """Handle one mailbox message; its effects are deferred until `on_drained`."""

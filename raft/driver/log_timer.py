@@ -25,9 +25,11 @@ class LogTimer:
         node: the node; commands are proposed only while it is the leader.
         machine: the state machine, which has `due` or `amendment` (see `ports.StateMachine`).
         duties: objects with `deadline` and `settle` methods, which this timer's methods of the same names call.
+        may_tick: returns whether a command may be proposed for its timestamp now.
     """
 
-    def __init__(self, node: "Node", machine, duties=()) -> None:
+    def __init__(self, node: "Node", machine, duties, may_tick) -> None:
+        self._may_tick = may_tick
         self._node = node
         self._machine = machine
         self._has_due = hasattr(machine, "due")
@@ -87,7 +89,7 @@ class LogTimer:
             deadline = now
         else:
             due = self._machine.due() if self._has_due else None
-            if due is None or self._stamped == (node.term, due[0]):
+            if due is None or self._stamped == (node.term, due[0]) or not self._may_tick():
                 return None
             deadline = now + max(0, due[0] - leader.log_time_ms(now))
         return deadline if self._retry_ms is None else max(deadline, self._retry_ms)

@@ -260,6 +260,14 @@ class TypedActor(SharingActor):
         self._rollout.stay()
         self.last_snapshot.cancel()
 
+    def _may_tick(self) -> bool:
+        """Keep alarms out of the entries that no last snapshot covers, which the next release would have to replay.
+
+        An uncommitted entry may mean that the quorum has stopped. If it has not, the tick waits for one commit.
+        """
+        log = self.node.log
+        return log.commit_index == log.last_index and not self.last_snapshot.is_stopping
+
     def _wake(self) -> None:
         self._alarm = self.deadline = self.node.now
         self._timer.set(self._alarm)

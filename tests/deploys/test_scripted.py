@@ -6,6 +6,13 @@ from quorate import QuorateError
 from tests.deploys.bank import ADDITIONS, BANK, DOUBLED, HARMFUL, HARMLESS, compiled
 from tests.deploys.scripted_bank import new_bank
 
+SWEEP = """
+    @command
+    def sweep(self, period_ms: int) -> None:
+        del self.payments[:-10]
+        self.alarm(period_ms, self.sweep, period_ms)
+"""
+
 
 @pytest.fixture(params=[False, True], ids=["closed", "crashed"])
 def crashes(request):
@@ -92,6 +99,52 @@ def test_field_that_holds_data_cannot_be_rolled_back(bank):
 
     bank.start(owned)
     assert bank.call("deposit", 1) == 302
+
+
+@pytest.mark.contract("T4", "T5")
+@pytest.mark.parametrize(
+    ("members", "period_ms", "followers_first"),
+    [(1, 1, False), (3, 30, False), (3, 350, True)],
+    ids=["alone", "together", "followers first"],
+)
+def test_alarm_that_falls_due_while_the_leader_closes_does_not_prevent_a_rollback(members, period_ms, followers_first):
+    with new_bank(members) as bank:
+        ids = deploy_unused_field_and_sweep(bank, period_ms)
+        for id in ids if followers_first else [None]:
+            bank.stop(only=id)
+
+        bank.start(BANK + SWEEP, *ids[-2:])  # so that the last leader's log survives
+
+        assert bank.call("deposit", 1, at=ids[-1]) == 1
+
+
+@pytest.mark.contract("T4", "T5")
+def test_alarm_that_falls_due_after_the_quorum_has_stopped_is_replayed_like_an_unanswered_call():
+    with new_bank(3) as bank:
+        *followers, leader = deploy_unused_field_and_sweep(bank, period_ms=200)
+        for id in followers:
+            bank.stop(only=id)
+        bank.service.run(0.2)
+        bank.stop()
+
+        for id in leader, followers[0]:
+            site = bank.service.sites[id]
+            site.release = compiled(BANK + SWEEP)
+            process = site.start().process
+
+        bank.service.expect("T4", lambda: "changes the effect of sweep" not in process.why_not_ready())
+
+
+def deploy_unused_field_and_sweep(bank, period_ms):
+    """Return the members, with the leader last."""
+    sites = bank.service.sites
+    for source in BANK, HARMLESS["record field"]:
+        bank.stop()
+        bank.start(source + SWEEP, *sites)
+        bank.service.run(1)
+    ids = sorted(sites, key=lambda id: sites[id].host.node.leading is not None)
+    bank.call("sweep", period_ms, at=ids[-1])
+    return ids
 
 
 @pytest.mark.contract("T4", "T5", "T6")

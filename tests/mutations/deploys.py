@@ -120,6 +120,11 @@ DEPLOYS = (
         "tests/typed/test_switches.py",
     ),
     Mutation(
+        "alarm fires during the last snapshot",
+        (("raft/driver/server.py", " and not self.last_snapshot.is_stopping\n", "\n"),),
+        "tests/deploys/test_scripted.py",
+    ),
+    Mutation(
         "holder with a stalled disk counts as absent",
         (("quorate/typed/releases/switching.py", "is_heard or is_stalled or", "is_heard or"),),
         "tests/typed/test_switches.py",
