@@ -85,6 +85,8 @@ class Audit:
 
     def keep_entries(self, saved: Snapshot) -> None:
         """Keep the entries that a new snapshot covers, before the log drops them."""
+        if self._bases and self._bases[0].index + len(self._entries) < self._node.log.base_index:
+            self._keep([])  # the leader's snapshot has replaced the log during the save
         if not self._bases:
             return
         self._entries += self._logged_up_to(min(saved.index, self._node.log.applied_index))
