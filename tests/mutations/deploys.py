@@ -48,8 +48,18 @@ DEPLOYS = (
     ),
     _in_audit(
         "audit that is repeated starts from a snapshot with the difference",
-        "(self._checksums.audited or self._checksums.disputes)",
+        "self._checksums.audited or self._checksums.disputes",
         "self._checksums.disputes",
+    ),
+    Mutation(
+        "audit asks for entries that an installed snapshot has replaced",
+        (
+            (
+                "quorate/typed/safety/audit.py",
+                "self._keep([])  # the leader's snapshot",
+                "pass  # the leader's snapshot",
+            ),
+        ),
     ),
     _in_replay(
         "class not checked against the noted schema",
