@@ -51,15 +51,10 @@ DEPLOYS = (
         "self._checksums.audited or self._checksums.disputes",
         "self._checksums.disputes",
     ),
-    Mutation(
+    _in_audit(
         "audit asks for entries that an installed snapshot has replaced",
-        (
-            (
-                "quorate/typed/safety/audit.py",
-                "self._keep([])  # the leader's snapshot",
-                "pass  # the leader's snapshot",
-            ),
-        ),
+        "self._keep([])  # the leader's snapshot",
+        "pass  # the leader's snapshot",
     ),
     _in_replay(
         "class not checked against the noted schema",

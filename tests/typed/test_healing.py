@@ -104,6 +104,30 @@ def test_snapshots_that_have_saved_the_change_do_not_vouch_for_it():
         assert totals(shop) == [90] * 3
 
 
+def test_follower_survives_a_save_that_ends_while_it_restores_the_leaders_snapshot(monkeypatch):
+    with new_shop(**OFTEN_SAVED) as shop:
+        cluster = shop.cluster
+        disk = cluster.host("n3").disk
+        end_save = disk._saved
+        held = []
+        monkeypatch.setattr(disk, "_saved", lambda *save: held.append(save))
+        while not held:
+            shop.call("tip", 10)
+        monkeypatch.undo()
+        cluster.isolate("n3")
+        for _ in range(30):
+            shop.call("tip", 10)
+        cluster.slow_restores("n3", 1000)
+        cluster.heal()
+        cluster.run_until(lambda: cluster.node("n3").snapshots.restoring is not None)
+
+        end_save(*held[0])
+        cluster.run(3000)
+
+        assert not shop.stopped
+        assert len(set(totals(shop))) == 1
+
+
 def test_audit_whose_reports_are_lost_is_repeated_from_the_same_snapshot():
     with new_shop(**OFTEN_SAVED) as shop:
         corrupt_and_save(shop)
