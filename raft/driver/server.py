@@ -228,7 +228,7 @@ class TypedActor(SharingActor):
         self._in_force = sessions.typed.release
         self._checksums = sessions.typed.checksums
         self._rollout = machine.begin_rollouts(snapshots, fetch, reads, lambda: comparison.diverged)
-        node.may_propose = self._rollout.may_append  # type: ignore[method-assign]
+        node.may_propose = self._may_propose  # type: ignore[method-assign]
         self._audit = machine.new_audit(ports[3].read_snapshot)
         duties = [self._wall_clock, machine, self._rollout, schemas] + duties + [self._audit, comparison]
         self.last_snapshot = LastSnapshot(node, snapshots, self._wake)
@@ -260,13 +260,18 @@ class TypedActor(SharingActor):
         self._rollout.stay()
         self.last_snapshot.cancel()
 
-    def _may_tick(self) -> bool:
-        """Keep alarms out of the entries that no last snapshot covers, which the next release would have to replay.
+    def _may_propose(self) -> bool:
+        """No last snapshot would cover an entry of the leader's own duties either, and any entry may fire an alarm."""
+        is_stopping = self.last_snapshot.is_stopping and self.node.leading is not None
+        return not is_stopping and bool(self._rollout.may_append())
 
-        An uncommitted entry may mean that the quorum has stopped. If it has not, the tick waits for one commit.
+    def _may_tick(self) -> bool:
+        """An uncommitted entry may mean that the quorum has stopped, so that the next release would replay the alarm.
+
+        If it has not, the tick waits for one commit.
         """
         log = self.node.log
-        return log.commit_index == log.last_index and not self.last_snapshot.is_stopping
+        return log.commit_index == log.last_index
 
     def _wake(self) -> None:
         self._alarm = self.deadline = self.node.now

@@ -119,6 +119,23 @@ def test_alarm_that_falls_due_while_the_leader_closes_does_not_prevent_a_rollbac
 
 
 @pytest.mark.contract("T4", "T5")
+def test_comparison_that_falls_due_while_the_last_snapshot_is_written_fires_no_alarm(monkeypatch):
+    with new_bank(1, compare_ms=1000) as bank:
+        (id,) = deploy_unused_field_and_sweep(bank, period_ms=200)
+        scheduler = bank.service.cluster.scheduler
+        disk = bank.service.sites[id].host.disk
+        end_save = disk._saved
+        late_us = scheduler.now_us + 1_300_000
+        monkeypatch.setattr(disk, "_saved", lambda *save: scheduler.at(late_us, end_save, *save))
+        bank.stop()
+        monkeypatch.undo()
+
+        bank.start(BANK + SWEEP)
+
+        assert bank.call("deposit", 1) == 1
+
+
+@pytest.mark.contract("T4", "T5")
 def test_alarm_that_falls_due_after_the_quorum_has_stopped_is_replayed_like_an_unanswered_call():
     with new_bank(3) as bank:
         *followers, leader = deploy_unused_field_and_sweep(bank, period_ms=200)

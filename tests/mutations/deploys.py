@@ -126,7 +126,7 @@ DEPLOYS = (
     ),
     Mutation(
         "alarm fires during the last snapshot",
-        (("raft/driver/server.py", " and not self.last_snapshot.is_stopping\n", "\n"),),
+        (("raft/driver/server.py", "return not is_stopping and bool(", "return bool("),),
         "tests/deploys/test_scripted.py",
     ),
     Mutation(
