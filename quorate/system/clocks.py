@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import sys
 import time
+from collections.abc import Callable
+from importlib.util import module_from_spec
+from typing import Any
 
 if sys.platform == "win32":
+    read_ns = time.perf_counter_ns
 
     def now_ms() -> int:
         """Return the time of a monotonic clock. Before Python 3.13, `time.monotonic` ticks only every 16 ms here."""
-        return time.perf_counter_ns() // 1_000_000
+        return read_ns() // 1_000_000
 
 else:
 
@@ -22,8 +26,16 @@ else:
             return time.CLOCK_MONOTONIC
         return clock
 
+    def _own_time_module() -> Any:
+        """Load `time` again: typed machines intercept the usual one, and a member reads the clock at every step."""
+        spec: Any = time.__spec__
+        module = module_from_spec(spec)
+        spec.loader.exec_module(module)
+        return module
+
     CLOCK = _choose_clock()
+    read_ns: Callable[[int], int] = _own_time_module().clock_gettime_ns
 
     def now_ms() -> int:
         """Return the time of a monotonic clock."""
-        return time.clock_gettime_ns(CLOCK) // 1_000_000
+        return read_ns(CLOCK) // 1_000_000

@@ -17,6 +17,7 @@ from threading import get_ident
 
 import gevent
 
+from quorate.system import clocks
 from quorate.system.loops import prefer_libev
 
 TIMEOUT_S = 10.0  # how long a thread of this process may work before time continues without it
@@ -25,8 +26,7 @@ QUICKNESS = 4  # how much quicker than this machine the one is that is imagined,
 
 prefer_libev()
 _Loop = gevent.config.loop
-_CLOCK = "perf_counter_ns" if sys.platform == "win32" else "clock_gettime_ns"  # the one that members read
-_real_monotonic, _real_clock_ns, _thread_time = time.monotonic, getattr(time, _CLOCK), time.thread_time
+_real_monotonic, _real_clock_ns, _thread_time = time.monotonic, clocks.read_ns, time.thread_time
 
 
 class Timer:
@@ -243,6 +243,6 @@ def lapse(monkeypatch, quickness=QUICKNESS):
         return int(passing.now() * 1e9) if get_ident() == here else _real_clock_ns(*clock)
 
     monkeypatch.setattr(time, "monotonic", monotonic)
-    monkeypatch.setattr(time, _CLOCK, clock_ns)
+    monkeypatch.setattr(clocks, "read_ns", clock_ns)
     yield
     loop.end()
