@@ -114,8 +114,7 @@ class TroubledCluster:
 
         def send():
             while True:
-                with suppress(zmq.Again):
-                    stranger.send(b"nonsense")
+                stranger.send(b"nonsense")
                 gevent.sleep(PAUSE_S)
 
         try:

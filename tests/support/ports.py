@@ -1,5 +1,7 @@
 """Transports without nodes behind them, and raw sockets that send them arbitrary frames."""
 
+from contextlib import suppress
+
 import gevent
 import zmq
 
@@ -101,8 +103,10 @@ class UnknownPeer:
         self.socket.connect(f"tcp://{address}")
 
     def send(self, *frames):
+        """Sends frames. They are lost if the handshake has failed already, since ZeroMQ then connects no more."""
         for frame in frames:
-            self.socket.send(frame, zmq.NOBLOCK)
+            with suppress(zmq.Again):
+                self.socket.send(frame, zmq.NOBLOCK)
 
     def close(self):
         self.socket.close()
