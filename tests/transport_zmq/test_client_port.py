@@ -16,6 +16,7 @@ from quorate.raft.errors import NotLeader
 from quorate.raft.machines import kv_commands, kv_history, kv_quota, result_codec
 from quorate.raft.machines.session_commands import in_session, plain, register
 from quorate.raft.machines.session_table import CROWDED, REGISTERED, SessionLimits
+from quorate.raft.messages import Heartbeat
 from quorate.transport_zmq.errors import NotAnswerable, NotUnderstood
 from quorate.transport_zmq.refusal import (
     CLUSTER,
@@ -500,14 +501,19 @@ def test_longest_stalled_readers_are_disconnected_first(tmp_path, closing):
     assert good.get("k") == bytes(MEBIBYTE)
 
 
+def leader_that_commits_nothing(nodes):
+    """The leader, of whose messages only heartbeats arrive from now on: it stays in office, and answers no proposal."""
+    leader = leading(nodes)
+    send = leader.transport.send
+    leader.transport.send = lambda messages: send([each for each in messages if type(each[1]) is Heartbeat])
+    return leader
+
+
 def test_requests_beyond_the_in_flight_limit_are_rejected(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, requests=10, request_bytes=1000, all_requests=15, clients=3)
     nodes = cluster(closing, tmp_path, limits=limits)
     closing(client_of(nodes)).put("k", "0")
-    leader = leading(nodes)
-    for node in nodes:
-        if node is not leader:
-            node.stop()  # so that nothing is answered
+    leader = leader_that_commits_nothing(nodes)
     proposal = (PROPOSE, plain(kv_commands.put(b"k", b"1")))
     first, second, third = (closing(RawClient(leader.port.address)) for _ in range(3))
 
@@ -529,10 +535,7 @@ def test_clients_beyond_the_active_client_limit_are_rejected(tmp_path, closing):
     limits = ClientLimits(frame_bytes=10 * MEBIBYTE, clients=2)
     nodes = cluster(closing, tmp_path, limits=limits)
     closing(client_of(nodes)).put("k", "0")
-    leader = leading(nodes)
-    for node in nodes:
-        if node is not leader:
-            node.stop()
+    leader = leader_that_commits_nothing(nodes)
 
     for _ in range(3):
         closing(RawClient(leader.port.address)).ask((PROPOSE, plain(kv_commands.put(b"k", b"1"))))

@@ -135,9 +135,8 @@ def test_grossly_oversized_frame_closes_its_connection_before_being_buffered(clo
     stranger.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
     other = closing(UnknownPeer(n1.address))
     other.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 2)]))
-    until(lambda: n1.messages)
+    until(lambda: Heartbeat("n2", 1, 2) in n1.messages)
 
-    assert Heartbeat("n2", 1, 2) in n1.messages
     assert n1.statistics.refused[TOO_LARGE] == 0, "nobody but ZeroMQ has seen it"
 
 
