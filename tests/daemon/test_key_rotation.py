@@ -70,7 +70,7 @@ def test_rotating_all_keys_fails_no_write(tmp_path, closing):
         other = next(each for each in daemons if each is not daemon)
         count = refused(other).get(UNKNOWN_KEY, 0)
         thief = closing(UnknownPeer(other.address, before, keys.pairs[other.id].public))
-        thief.send(b"QUOR")
+        thief.send_unless_refused(b"QUOR")
         until(lambda other=other, count=count: refused(other).get(UNKNOWN_KEY, 0) > count)
         thief.close()
     until(lambda: all(all(each.status["transport"]["connected"].values()) for each in daemons))

@@ -243,9 +243,9 @@ def test_peer_without_a_valid_key_is_rejected(tmp_path, closing):
         third = next(id for id in IDS if id not in (daemon.id, sender))
         beat = wire.frame_of(Header(PEER, besieged.cluster, 0, sender, daemon.id), [Heartbeat(sender, 1 << 40, 1)])
         for name in (None, "nobody", "ann", "root", third):
-            besieged.stranger(daemon, daemon.address, name).send(beat)
+            besieged.stranger(daemon, daemon.address, name).send_unless_refused(beat)
         for name in (None, "nobody", "n1"):
-            besieged.stranger(daemon, daemon.client_address, name, zmq.DEALER).send(ask)
+            besieged.stranger(daemon, daemon.client_address, name, zmq.DEALER).send_unless_refused(ask)
     for daemon in daemons:
         for reason in (HANDSHAKE, UNKNOWN_KEY, ROLE, SENDER):
             until(lambda daemon=daemon, reason=reason: refused(daemon).get(reason), reason)

@@ -114,7 +114,8 @@ class TroubledCluster:
 
         def send():
             while True:
-                stranger.send(b"nonsense")
+                with suppress(zmq.Again):
+                    stranger.send(b"nonsense")
                 gevent.sleep(PAUSE_S)
 
         try:

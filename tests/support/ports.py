@@ -103,10 +103,13 @@ class UnknownPeer:
         self.socket.connect(f"tcp://{address}")
 
     def send(self, *frames):
-        """Sends frames. They are lost if the handshake has failed already, since ZeroMQ then connects no more."""
         for frame in frames:
-            with suppress(zmq.Again):
-                self.socket.send(frame, zmq.NOBLOCK)
+            self.socket.send(frame, zmq.NOBLOCK)
+
+    def send_unless_refused(self, frame):
+        """Sends a frame, unless the handshake has failed already: ZeroMQ then has no connection to queue it for."""
+        with suppress(zmq.Again):
+            self.send(frame)
 
     def close(self):
         self.socket.close()

@@ -230,10 +230,11 @@ def test_peer_without_a_valid_key_is_rejected(curve, closing, ring):
 
     for node, frame in zip(curve, frames, strict=True):
         server_key = ring.keys[node.id].public
-        closing(UnknownPeer(node.transport.address)).send(frame)
-        closing(UnknownPeer(node.transport.address, ring.keys["somebody"], server_key)).send(frame)
+        closing(UnknownPeer(node.transport.address)).send_unless_refused(frame)
+        closing(UnknownPeer(node.transport.address, ring.keys["somebody"], server_key)).send_unless_refused(frame)
         wrong = next(id for id in IDS if id != node.id)
-        closing(UnknownPeer(node.transport.address, ring.keys[wrong], ring.keys[wrong].public)).send(frame)
+        mistaken = closing(UnknownPeer(node.transport.address, ring.keys[wrong], ring.keys[wrong].public))
+        mistaken.send_unless_refused(frame)
         third = next(id for id in IDS if id not in (node.id, "n2")) if node.id != "n2" else "n1"
         closing(UnknownPeer(node.transport.address, ring.keys[third], server_key)).send(
             wire.frame_of(Header(PEER, node.transport._cluster, 0, "n9", node.id), [Heartbeat("n9", 1 << 40, 1)])

@@ -165,7 +165,7 @@ def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_peers(t
 
     assert n1.statistics.refused == {REVOKED: 1}
     until(lambda: n1.statistics.handshakes == 3, timeout=10)  # n3's, and never again n2's
-    gone.send(FRAME)
+    gone.send_unless_refused(FRAME)
     silent.send(wire.frame_of(Header(PEER, 0, 0, "n3", "n1"), [Heartbeat("n3", 1, 1)]))
     until(lambda: Heartbeat("n3", 1, 1) in n1.messages)
     assert n1.messages.count(Heartbeat("n2", 1, 1)) == 1

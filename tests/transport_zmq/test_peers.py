@@ -221,7 +221,7 @@ def test_flooded_port_yields_to_other_greenlets(closing):
     sent = 0
     while sent < 5000:
         try:
-            stranger.socket.send(frame, zmq.NOBLOCK)
+            stranger.send(frame)
             sent += 1
         except zmq.Again:
             gevent.sleep(0)

@@ -144,7 +144,7 @@ def test_grossly_oversized_frame_closes_its_connection_before_being_buffered(clo
 def test_wrong_socket_type_fails_the_handshake(closing):
     n1 = closing(Port("n1"))
     dealer = closing(UnknownPeer(n1.address, kind=zmq.DEALER))
-    dealer.send(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
+    dealer.send_unless_refused(wire.frame_of(Header(PEER, 0, 0, "n2", "n1"), [Heartbeat("n2", 1, 1)]))
 
     until(lambda: n1.statistics.connections)
     gevent.sleep(0.1)

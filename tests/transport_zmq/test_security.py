@@ -56,7 +56,7 @@ def let_in(n1, socket, frame=FRAME):
 def gets_nowhere(n1, socket, reason=None):
     """Whether what a socket sends is refused for a reason, and brings no message."""
     before = len(n1.messages), n1.statistics.refused[reason]
-    socket.send(FRAME)
+    socket.send_unless_refused(FRAME)
     if reason is not None:
         refused(n1, reason, before[1] + 1)
     gevent.sleep(0.1)
