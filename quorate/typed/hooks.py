@@ -29,6 +29,7 @@ from .safety.bytecode import mentions, noted_fingerprint
 from .safety.checksums import by_field, difference, fields_table, state_table
 from .safety.fingerprints import whole_code
 from .safety.in_force import SchemaInForce
+from .safety.level_6 import Level6Schema, restored_schema
 from .safety.replay_check import ReplayCheck
 from .safety.schema import COMMANDS
 from .transactions.classes import class_of
@@ -86,8 +87,9 @@ class Hooks:
         self._replica.wall.set(*entry)
 
     def foresee(self, payloads: Iterable[bytes]) -> None:
-        """Prepare to replay a log that has these `SCHEMA` entries; see `Replica.foresee`."""
-        self._replica.foresee(self._machine, payloads)
+        """Prepare to replay a log that has these `SCHEMA` entries; see `Level6Schema.foresee`."""
+        if isinstance(self.schema, Level6Schema):
+            self.schema.foresee(self._replica, self._machine, payloads)
 
     def change_schema(self, payload: bytes) -> bool:
         """See `Replica.change_schema`."""
@@ -161,7 +163,7 @@ class Hooks:
 
     def check_schema(self, saved: bytes) -> None:
         """Raise `SchemaDiffers` if the class does not fit a schema."""
-        noted = self.schema.restored(*next(unpacker([saved])))
+        noted = restored_schema(self.schema, *next(unpacker([saved])))
         self.schema.expects_switch |= noted.shape is not None
 
     def take_skipped(self) -> str:
@@ -322,8 +324,9 @@ class Hooks:
         return self._replica.guard.host_dependence
 
     def assume(self, schema: Any) -> None:
-        """See `SchemaInForce.assume`."""
-        self.schema.assume(schema)
+        """See `Level6Schema.assume`."""
+        if isinstance(self.schema, Level6Schema):
+            self.schema.assume(schema)
 
     def silence(self) -> None:
         """Stop logging caught exceptions."""

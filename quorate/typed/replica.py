@@ -28,28 +28,28 @@ from .alarms import (
     Alarms,
     call_of,
     check_calls,
-    encode_again,
     encode_call,
     restored_alarm,
     signatures,
 )
 from .capture import Capture
 from .carried import Carried
-from .containers import PLAIN, OneOf
+from .containers import PLAIN
 from .determinism import Guard, Nondeterministic
 from .encoding import REQUEST_1, REQUEST_2, SORTED_REQUEST, SORTED_VALUE, VALUE_1, VALUE_2, Encoding, Misfit
 from .errors import Refused, WrongState
 from .failures import Failures, stops_member
 from .packing import Refusal, pack, pack_refusal, unpack, unpacker
 from .quota.in_force import QuotaInForce
-from .records import Named, initial
+from .records import initial
 from .releases.in_force import ReleaseInForce
 from .requests import Rejected, Requests, Shape
 from .runs import drained, paced
 from .safety.checksums import Checksums
 from .safety.in_force import SchemaInForce
+from .safety.level_6 import Level6Schema, restored_schema
 from .safety.schema import FIELDS, Key, Schema, label
-from .safety.state_shape import StateFit, StateShape, state_difference
+from .safety.state_shape import StateShape, state_difference
 from .specification import Specification
 from .transactions.manager import Containers, SawDeleted, Transactions, Unsaveable, eagerly
 from .wall_time import WallTime
@@ -101,7 +101,7 @@ class Replica:
 
     def __init__(self, specification: Specification) -> None:
         self.version: int = specification.machine.version
-        self.schema = SchemaInForce(specification)
+        self.schema: SchemaInForce = Level6Schema(specification)
         self.release = ReleaseInForce(specification)
         self.checksums = Checksums(specification.machine.name, self.release)
         self.wall = WallTime()
@@ -123,7 +123,6 @@ class Replica:
         self._unfit_alarms: dict[Alarm, _UnfitAlarm] = {}
         self._foreign_calls: dict[str, int] = {}  # the last index at which each method ran while not in force
         self._warned: set[str] = set()
-        self._unforeseen: tuple[Specification, dict[str, Any]] | None = None  # what `foresee` has replaced
 
     def apply(self, machine: Replicated, request: bytes) -> bytes:
         """Run a command as the schema in force defines it, and record the outcome."""
@@ -144,7 +143,9 @@ class Replica:
             outcome = b""  # encoding 1 depends on the order of fields
         name, entry = checksums.command, checksums.entry
         checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
-        if checksums.outcomes is not None and not (schema.watched and schema.lacks_result_of(name)):
+        if checksums.outcomes is not None and not (
+            schema.watched and isinstance(schema, Level6Schema) and schema.lacks_result_of(name)
+        ):
             checksums.outcomes += entry.index, entry.term, crc32(outcome)
         if self.release.is_foreign:
             self._note_foreign_call(name)
@@ -181,7 +182,8 @@ class Replica:
         schema = self.schema
         if machine.name == KeyValue.name:
             self._check_is_not_store(request)
-        schema.rejected(name)
+        if isinstance(schema, Level6Schema):
+            schema.rejected(name)
         self._check_rejection(name)
         if schema.schema is None and not self._needs_encoding_2(request):
             self.skipped = name if name.isidentifier() else ""
@@ -310,7 +312,8 @@ class Replica:
             del self._unfit_alarms[alarm]
             return
         name, args = call_of(self.schema, alarm, SORTED_VALUE if self.transactions.are_on else VALUE_2)
-        if (stored := alarm.method.removesuffix(TYPED)) in self.schema.watched:
+        stored = alarm.method.removesuffix(TYPED)
+        if stored in self.schema.watched and isinstance(self.schema, Level6Schema):
             self.schema.use(stored)
         method = getattr(machine, name)
         self.checksums.has_run = True
@@ -343,8 +346,8 @@ class Replica:
         if after is before:
             return False
         is_first_schema = before.schema is None and after.schema is not None
-        if before.shape is None:
-            self._follow_schema(machine, after, is_first_schema)
+        if isinstance(before, Level6Schema):
+            before.convert(self, machine, after)
         elif after.shape != before.shape and not self.keeps_dropped_data:
             self._reshape(machine, after)
         self.schema = after
@@ -355,57 +358,10 @@ class Replica:
         self.checksums.results.clear()  # classes that lacked a part could not compute them
         return self.has_history
 
-    def _follow_schema(self, machine: Replicated, after: SchemaInForce, is_first_schema: bool) -> None:
-        """Give the state the shape of the calls' schema, which it has until the first switch."""
-        before = self.schema
-        alarms = self.alarms
-        if (is_first_schema or after.view is not before.view) and alarms.has_typed():
-            # The fields in force identify typed alarms. This may pause, so it comes before any change.
-            saved = ((due_ms, Alarm(method, args)) for due_ms, method, args in paced(drained(alarms.saved())))
-            alarms = Alarms([(due_ms, encode_again(after, alarm, *call_of(before, alarm))) for due_ms, alarm in saved])
-        if before.fit and after.fit:
-            self._activate(machine, before.fit.pending - after.fit.pending, after)
-        if is_first_schema and after.schema:
-            self._start_from(machine, after.schema)
-        self.alarms = alarms
-
-    def foresee(self, machine: Replicated, payloads: Iterable[bytes]) -> None:
-        """Prepare for a replay, by acting like the class that wrote the first of these `SCHEMA` entries.
-
-        This may be called again after the log was truncated, and first undoes the previous call.
-        """
-        fields = vars(machine)
-        if self._unforeseen is not None:
-            self.schema.view, own_defaults = self._unforeseen
-            if not self.has_history:
-                self.assign(machine, own_defaults)
-        view = self.schema.view
-        before = dict(fields)
-        if first := self.schema.foresee(payloads):
-            self._start_from(machine, first)
-        self._unforeseen = view, {name: value for name, value in before.items() if fields[name] is not value}
-
-    def _start_from(self, machine: Replicated, first: Schema) -> None:
-        """Give an unused state the defaults of the first schema, from which a later release must replay the log."""
-        if self.schema.expects_switch and not self.has_history:
-            fit = StateFit(StateShape(first), machine._typed.extraction.schema)
-            _reset(machine, fit, fit.other_initials())
-
-    def _activate(self, machine: Replicated, activated: set[Key], after: SchemaInForce) -> None:
-        """Reset the fields that come into force: only members that had them early have written them."""
-        kinds = machine._typed.extraction.kinds
-        if any(isinstance(kinds.get(owner, [None])[0], Named | OneOf) for owner, _ in activated):
-            try:  # a restore resets the new fields of records, and gives values the types of the old alternatives
-                contents, _, _ = self._read(machine, self.snapshot(machine, is_local=True), after)
-                self._set_fields(machine, self._carried, contents.values)
-            except WrongState as error:
-                logger.error(
-                    "could not reset the new fields that this member has written before they came into force, so "
-                    "replicas may diverge: {}",
-                    error,
-                )
-        fields = [machine._typed.fields[name] for owner, name in activated if owner == FIELDS]
-        self.assign(machine, {field.attribute: initial(field) for field in fields})
+    def reload(self, machine: Replicated, after: SchemaInForce) -> None:
+        """Restore the fields from a snapshot of them, which is read under the next schema."""
+        contents, _, _ = self._read(machine, self.snapshot(machine, is_local=True), after)
+        self._set_fields(machine, self._carried, contents.values)
 
     # Switching code
 
@@ -440,7 +396,8 @@ class Replica:
         if after.is_lacking and after.state_fit.restriction.carried and (live.added or live.changed or live.retyped):
             self._note_foreign_code()  # holders have made or converted data that this class can only carry
         self._foreign_calls.clear()  # the next code's methods may use other fields
-        _reset(machine, after.state_fit, [name for owner, name in fresh if owner == FIELDS])
+        names = [name for owner, name in fresh if owner == FIELDS]
+        self.assign(machine, after.state_fit.initials(machine._typed, names))
         self._warn(machine)
 
     def objection(self, machine: Replicated) -> str:
@@ -722,7 +679,7 @@ class Replica:
             nonlocal schema
             heading.update(more)
             try:
-                schema = schema or self.schema.restored(more.get("schema"), version)
+                schema = schema or restored_schema(self.schema, more.get("schema"), version)
             except (AttributeError, LookupError, TypeError) as error:
                 raise ValueError("the snapshot's schema is malformed") from error
             if isinstance(chunks, snapshots.Rereadable) and not schema.is_lacking:
@@ -760,20 +717,6 @@ def _check_attributes(machine: Replicated) -> None:
         raise WrongState(
             f"{type(machine).__name__}: {extra} is not a field, so a restore would lose it; annotate it in the class"
         )
-
-
-def _reset(machine: Replicated, fit: StateFit, names: Iterable[str]) -> None:
-    """Give fields the values with which the code in force starts them."""
-    stored = machine._typed.restricted(fit.restriction)
-    initials = fit.other_initials()
-    values = {}
-    for name in stored.fields.keys() & names:
-        field = machine._typed.fields[name]
-        values[field.attribute] = initial(field)
-        if name in initials:
-            with suppress(Misfit):  # the class lacks that value, so it cannot hold this state anyway
-                values[field.attribute] = stored.fields[name].kind.read(initials[name], VALUE_2)
-    machine._inside.assign(machine, values)
 
 
 def _losses(schema: SchemaInForce, unfit_alarms: dict[Alarm, _UnfitAlarm]) -> list[str]:

@@ -25,8 +25,8 @@ SCHEMAS = (
     ),
     _bug(
         "a changed default changes a stored value",
-        "replica",
-        "if name in initials:",
+        "safety/state_shape",
+        "if name in others:",
         "if False:",
         _EDITS + "test_replay_with_other_defaults_starts_from_those_of_the_code_in_force",
     ),

@@ -18,6 +18,7 @@ A refused class has changed nothing, so the previous release still starts. Read 
     widening.py        types that differ only in how many values they have
     state_shape.py     what snapshots hold under the code in force, and what is set aside
     in_force.py        the replicated schema, and the entries that change it
+    level_6.py         the rules that hold instead until the first switch of code
     gaps.py            the calls that a class cannot reproduce, because it lacks a part of the code in force
     bytecode.py        which fields a method may use
     fingerprints.py    whether the code has changed; `referents.py` says what each object consists of

@@ -26,7 +26,9 @@ from .schema import (
 )
 from .unions import Unions
 
-_OLDEST = "first deploy a release with a higher version, then make this edit in one that sets oldest to that version"
+RAISE_OLDEST = (
+    "first deploy a release with a higher version, then make this edit in one that sets oldest to that version"
+)
 
 
 class Compatibility:
@@ -241,7 +243,7 @@ class Compatibility:
             if was.default is not None and (old, new) not in self._replaced and not self._may_change_default(old, new):
                 yield (
                     f"the default of {label(new)} was {_shown(was.default)} and is now {_shown(now.default)}; "
-                    f"restore it, or to change it, {_OLDEST}"
+                    f"restore it, or to change it, {RAISE_OLDEST}"
                 )
 
     def _additions(self) -> Iterator[str]:
@@ -273,33 +275,6 @@ class Compatibility:
         """
         edited = set(self.affected_commands()).union(*map(self._callers, self.missing))
         return sorted(old for old, _ in self._found.defaults if self._callers(old) & edited)
-
-
-class Level6Compatibility(Compatibility):
-    """The stricter rules for feature level 6, where no code is in force and each member runs its own class."""
-
-    def _difference(self) -> Difference:
-        return difference(self._schema, self._own.schema, self._version)
-
-    def _replaceable(self) -> list[tuple[Key, Key]]:
-        return self._found.changed + self._found.defaults
-
-    def _may_remove(self, key: Key) -> bool:
-        return self._is_declared(key)
-
-    def _may_remove_required(self, key: Key) -> bool:
-        return False
-
-    def _how_to_remove(self, key: Key) -> str:
-        if self._found.is_named(key, self._own.drops):
-            return "first run the previous release until the cluster is at feature level 7; drops needs that level"
-        return _OLDEST
-
-    def _may_change_default(self, old: Key, new: Key) -> bool:
-        return self._is_declared(old)
-
-    def _warnings(self) -> Iterator[str]:
-        return iter(())
 
 
 def how_to_drop(key: Key) -> str:

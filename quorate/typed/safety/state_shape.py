@@ -10,12 +10,16 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
 from itertools import count
 from typing import Any, NamedTuple
 
+from .. import records
 from ..carried import Carried
+from ..encoding import VALUE_2, Misfit
 from ..packing import pack_state, unpack_state, unpacker
 from ..runs import paced
+from ..specification import Specification
 from ..tables import UNSET
 from .parts import COLLECTIONS, UNKNOWN, empty_of, type_of
 from .schema import FIELDS, OPTIONAL, VARYING, Difference, Key, Part, Restriction, Schema, difference
@@ -179,6 +183,19 @@ class StateFit:
         roots = {root for key in edited for root in self._own.roots(key)}
         initials = {old[1]: _initial(self._schema, old) for old, new in self._found.same if new in roots}
         return {name: plain for name, plain in initials.items() if plain is not UNKNOWN}
+
+    def initials(self, own: Specification, names: Iterable[str]) -> dict[str, Any]:
+        """Return the values with which the code in force starts some of the machine's fields, by attribute."""
+        stored = own.restricted(self.restriction)
+        others = self.other_initials()
+        values = {}
+        for name in stored.fields.keys() & names:
+            field = own.fields[name]
+            values[field.attribute] = records.initial(field)
+            if name in others:
+                with suppress(Misfit):  # the class lacks that value, so it cannot hold this state anyway
+                    values[field.attribute] = stored.fields[name].kind.read(others[name], VALUE_2)
+        return values
 
 
 def _empties(fields: Mapping[Key, Part]) -> frozenset[tuple[Key, bytes]]:
