@@ -1,14 +1,14 @@
-"""Builds the layers between a node and a user's state machine, for members, the simulator and offline backups.
+"""Builds the layers between a node and a user's state machine, for members and the simulator.
 
 An entry passes through them from the top:
 
-    ReplayCheck      for a typed machine: compares a replay with the results that it had the first time
+    Guards           for a typed machine: compares a replay with the results that it had the first time
     monitors         on a member: traces, and `MachineGuard`, which explains errors and slow calls
     SessionMachine   applies each command once, and keeps the store beside the machine
     monitors         on a member: the time of each kind of command
     the machine
 
-A typed machine supplies its own `ReplayCheck`, from `quorate.typed.safety`.
+A typed machine supplies its own `Guards`, from `quorate.typed.guards`.
 """
 
 from __future__ import annotations
@@ -31,18 +31,22 @@ if TYPE_CHECKING:
     from quorate.raft.node import Node
 
 
-class ReplayGuard(Protocol):
-    """What a member needs of a typed machine's `ReplayCheck`."""
-
-    sessions: SessionMachine
-    typed: TypedMachine
-    label: str | None
+class CheckedReplay(Protocol):
+    """What an offline tool needs of a typed machine's `CheckedMachine`."""
 
     def apply(self, entry: Entry) -> object: ...
 
     def restore(self, chunks: Iterable[bytes]) -> None: ...
 
-    def flush(self) -> None: ...
+
+class ReplayGuard(CheckedReplay, Protocol):
+    """What a member needs of a typed machine's `Guards`."""
+
+    sessions: SessionMachine
+    typed: TypedMachine
+
+    @property
+    def recorder(self) -> Any: ...
 
     def is_verified(self) -> bool: ...
 
@@ -62,15 +66,21 @@ class ReplayGuard(Protocol):
 class GuardedMachine(Protocol):
     """The rest of `TypedMachine`, which the core cannot declare, because it takes this package's ports."""
 
-    def replay_check(
+    def checked_machine(
+        self, node: Node, machine: EntryMachine, sessions: SessionMachine, notes: Notes | None
+    ) -> CheckedReplay:
+        """Return the layer through which an offline tool replays a log."""
+
+    def guards(
         self,
         node: Node,
         machine: EntryMachine,
         sessions: SessionMachine,
-        wall: Wall | None,
         notes: Notes | None,
         accepted: Collection[str],
         make_spare: Callable[[], SessionMachine] | None,
+        wall: Wall | None,
+        label: str | None,
     ) -> ReplayGuard:
         """Return the top layer of the stack, around `machine`."""
 
@@ -128,7 +138,7 @@ def build_stack(
         new_store: returns the key-value store to keep beside the machine, if any.
         skipped: the term of each entry that an operator has skipped, by index.
         monitors: None where real time means nothing, as in the simulator.
-        wall, notes, accepted, make_spare, label: for a typed machine; see `ReplayCheck`.
+        wall, notes, accepted, make_spare, label: for a typed machine; see `Guards`.
 
     Raises:
         SchemaDiffers: the class of a typed machine does not fit the schema in the notes.
@@ -158,7 +168,5 @@ def build_stack(
     replay = None
     if sessions.typed is not None:
         typed = cast(GuardedMachine, sessions.typed)
-        replay = typed.replay_check(node, top, sessions, wall, notes, accepted, make_spare)
-        replay.label = label
-        top = replay
+        top = replay = typed.guards(node, top, sessions, notes, accepted, make_spare, wall, label)
     return MachineStack(top, sessions, store, guard, replay)

@@ -163,7 +163,7 @@ class Deploys:
             if len(full) == 1 or victim.actor is None or any("diverged" in _why_not_ready(host) for host in full):
                 return True
             release = victim.machine.inner._inside.release
-            return bool(release.is_certain and release.restores > restores)
+            return bool(release.trust.is_certain and release.restores > restores)
 
         for _ in range(DETECTION_CHECKS):
             victim.machine.inner.cents += 100
@@ -231,8 +231,8 @@ class Deploys:
             return
         if _schema(host).schema is None or type(before) not in RELEASES or host.previous is not None:
             return
-        is_noted = before._inside.release.is_authoritative and not before._inside.release.ran_index
-        host.replay.flush()
+        is_noted = before._inside.release.trust.is_authoritative and not before._inside.release.ran_index
+        host.replay.recorder.flush()
         host.crash(loses_power=False)
         host.release = Undeclared if self._rng.happens(0.4) else edited(before.__class__, before.payments)
         host.start()
@@ -251,7 +251,7 @@ class Deploys:
     def _check_replay(self, host: Host) -> None:
         if host.machine in self._contradicting and _has_rewritten_history(host):
             self._contradicting.remove(host.machine)
-            if not host.machine.inner._inside.release.is_lost:
+            if not host.machine.inner._inside.release.trust.is_lost:
                 raise InvariantError("T5", f"{host.id} keeps its state although its edited class has changed a result")
 
     def _may_refuse(self, host: Host, error: Exception) -> bool:

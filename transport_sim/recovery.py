@@ -282,7 +282,7 @@ class Recovery:
 
 def _is_holder(host: Host) -> bool:
     is_settled = host.actor is not None and host.has_machine and host.previous is None
-    return is_settled and host.replay is not None and host.replay.typed.release.is_authoritative
+    return is_settled and host.replay is not None and host.replay.typed.release.trust.is_authoritative
 
 
 def _described(host: Host) -> str:

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from typing import Any, cast
 
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
-from quorate.actors.machine import make_machine
-from quorate.actors.machine_stack import MachineStack, build_stack
+from quorate.actors.machine import make_machine, with_sessions
+from quorate.actors.machine_stack import GuardedMachine
 from quorate.actors.ports import Notes
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.log import Log
 from quorate.raft.machines.protocols import StateMachine, TypedMachine
 from quorate.raft.machines.session_table import SessionLimits
-from quorate.raft.machines.sessions import SnapshotSessionMachine
+from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
 from quorate.raft.membership import Configuration
 from quorate.raft.node import Node
 from quorate.raft.snapshot import Snapshot
@@ -61,7 +61,7 @@ def member_state(
 
     Args:
         settings: returns the first session limits and the skipped entries; called only if there are commands to apply.
-        notes: the member's earlier results, see `ReplayCheck`.
+        notes: the member's earlier results, see `CheckedMachine`.
     """
     check_is_full_member(found)
     stored = SnapshotFile(disk, found.snapshots[-1]) if found.snapshots else None
@@ -71,18 +71,15 @@ def member_state(
         return stored.snapshot, stored.pieces()
     snapshot = described(found)
     limits, skipped = settings()
-    stack = None if machine is None else _stack(found, machine, limits, skipped, notes)
-    if stack is None or not isinstance(stack.sessions, SnapshotSessionMachine):
+    if machine is None:
         raise MachineNeeded(covered, snapshot.index)
-    core = stack.sessions
-    checked = stack.replay or core  # or an edited class would rewrite history
+    core, checked = _replica(found, machine, limits, notes)
+    if not isinstance(core, SnapshotSessionMachine):
+        raise MachineNeeded(covered, snapshot.index)
+    core.skipped = skipped
     configurations = _log(found).configurations
     core.follow_levels(lambda index: configurations.at(index).feature_level)
     core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
-    if core.typed is not None:  # a member that has diverged can be read too
-        core.typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
-        release = core.typed.release
-        release.wants_digest = lambda index: not release.is_certain  # the log's seals then check the replay
 
     def content() -> Iterator[bytes]:
         done = stored.size if stored is not None else 0
@@ -109,15 +106,15 @@ def member_state(
 def _check_provisional(typed: TypedMachine, last_index: int) -> None:
     """Refuse a replay by other code than that in force if the log contradicts it, and else warn (contract T5)."""
     release = typed.release
-    if release.contradiction is not None:
-        raise ReplayDiffers(typed.name, *release.contradiction)
-    if not release.is_certain:
+    if release.trust.contradiction is not None:
+        raise ReplayDiffers(typed.name, *release.trust.contradiction)
+    if not release.trust.is_certain:
         logger.bind(provisional=True).warning(
             "this class is not the code of {} that was in force for entries {} to {}. No recorded result or digest "
             "contradicts its replay, but records may be missing, and a command may have had an effect that they do not "
             "show; to rule that out, use the release that wrote those entries",
             typed.name,
-            release.base_index + 1,
+            release.trust.base_index + 1,
             last_index,
         )
 
@@ -144,16 +141,18 @@ def _log(found: Recovered) -> Log:
     return Log.restored(found.restored, Configuration.decode(first) if first else Configuration.unknown())
 
 
-def _stack(
-    found: Recovered,
-    machine: Callable[[], StateMachine],
-    limits: SessionLimits,
-    skipped: dict[int, int],
-    notes: Notes | None,
-) -> MachineStack:
+def _replica(
+    found: Recovered, machine: Callable[[], StateMachine], limits: SessionLimits, notes: Notes | None
+) -> tuple[SessionMachine, Any]:
+    """Return the machine's sessions, and the layer to replay through, lest an edited class rewrite history."""
     try:
         node = Node(found.identity.node, None, restored=found.restored)
-        return build_stack(node, make_machine(machine), limits, skipped=skipped, notes=notes)
+        sessions = with_sessions(make_machine(machine), limits)
+        if sessions.side is not None:
+            sessions.side.active_level = lambda: node.features.level
+        if sessions.typed is None:
+            return sessions, sessions
+        return sessions, cast(GuardedMachine, sessions.typed).checked_machine(node, sessions, sessions, notes)
     except (DamagedStorage, InvalidConfig):
         raise
     except Exception as error:

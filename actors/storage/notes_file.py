@@ -1,4 +1,4 @@
-"""The file in a data directory that holds the notes of `quorate.typed.safety.replay_check`."""
+"""The file in a data directory that holds the notes of `quorate.typed.safety.notebook`."""
 
 from __future__ import annotations
 

@@ -63,7 +63,7 @@ class NodeActor(GeventActor, NodeView):
         metrics: the node's metrics, if any. Their counters are updated only if they also receive the node's events.
         on_down: called with the exception if the node failed, or with None if it was stopped. Not called after `crash`.
         tracing: optional; notified of the entries that the node stores and applies.
-        notes, accepted, make_spare, label: for a typed machine; see `ReplayCheck`.
+        notes, accepted, make_spare, label: for a typed machine; see `Guards`.
         runner, wall: gevent and the system's wall clock if None. With another runner, start the node through that.
         new_store: see `store_beside`.
 

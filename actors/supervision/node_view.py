@@ -37,10 +37,10 @@ class NodeView:
         """Update `has_replayed`. Call this after each batch, until it is true."""
         node, log = self._node, self._node.log
         index = log.readable_index
-        if self._replay is not None and self._replay.typed.release.is_contradicted:
+        if self._replay is not None and self._replay.typed.release.trust.contradiction:
             # Only entries up to the last certain state count. Under load, the batch that restores a fetched state may
             # already contradict it.
-            index = min(index, self._replay.typed.release.base_index)
+            index = min(index, self._replay.typed.release.trust.base_index)
         if not index or node.snapshots.restoring is not None:
             return
         if self._stored is None:  # it may be replacing a lost disk, so it has to catch up with the leader

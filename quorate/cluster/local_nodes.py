@@ -78,7 +78,7 @@ class LocalNodes:
         watch: called with every event of every node except messages, or None.
         factory: creates each node's storage.
         metrics: collects metrics; None to collect none.
-        accepted: see `ReplayCheck`.
+        accepted: see `Guards`.
 
     Attributes:
         network: delivers messages between the nodes.

@@ -20,6 +20,7 @@ from quorate.raft.members.checksum_comparison import STATE
 from . import answers
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
+from .guards import CheckedMachine, Guards
 from .packing import pack, pack_state, unpack_request, unpacker
 from .quota import size
 from .quota.meter import Meter
@@ -30,7 +31,6 @@ from .safety.checksums import by_field, difference, fields_table, state_table
 from .safety.fingerprints import whole_code
 from .safety.in_force import SchemaInForce
 from .safety.level_6 import Level6Schema, restored_schema
-from .safety.replay_check import ReplayCheck
 from .safety.schema import COMMANDS
 from .transactions.classes import class_of
 
@@ -47,7 +47,8 @@ class Hooks:
     """The value of a machine's `__quorate__` attribute. It implements `raft.machines.protocols.TypedMachine`."""
 
     # `build_stack` and the actor are in a lower layer, so they get these classes from here instead of importing them.
-    replay_check = ReplayCheck
+    checked_machine = CheckedMachine
+    guards = Guards
     meter = Meter
 
     def __init__(self, machine: Replicated) -> None:
@@ -179,12 +180,13 @@ class Hooks:
         if not self.schema.is_lacking:
             self.checksums.check_results(index)
 
-    def state_table(self, index: int, digest: int) -> bytes:
-        """Return the table of the fields in the last `comparable`, and offer it for comparison if there is a schema."""
+    def finish_digest(self, index: int, digest: int) -> None:
+        """Note the table of the fields in the last `comparable`, and offer it for comparison if there is a schema."""
         table = state_table(digest, self._fields)
         if self.schema.schema is not None:
             self.checksums.check_state(index, table)
-        return table
+        if self.checksums.recorder is not None:
+            self.checksums.recorder.note_digest(index, table)
 
     def fields_table(self) -> bytes:
         """Return the table of the fields as they are now; empty if the state cannot be read."""

@@ -315,7 +315,7 @@ class Machine:
 
         def tell() -> bytes | None:
             release = self._inside.release
-            if not (release.is_certain or release.is_own_query(name_in(query))):
+            if not (release.trust.is_certain or release.is_own_query(name_in(query))):
                 raise ReadFailed(PROVISIONAL)  # the client asks another member
             answer = self._inside.read(self, query)
             return None if answer == _NOTHING else answer

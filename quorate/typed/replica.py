@@ -165,7 +165,12 @@ class Replica:
     def _check_writes(self, method: str, index: int) -> None:
         """Give up a provisional state if the code in force may have written more than this class could."""
         gaps = self.schema.gaps
-        if gaps and method in gaps.in_state and not self.release.is_certain and index > self.release.base_index:
+        if (
+            gaps
+            and method in gaps.in_state
+            and not self.release.trust.is_certain
+            and index > self.release.trust.base_index
+        ):
             self._contradict(index, method, gaps.in_state[method])
 
     def _check_rejection(self, command: str) -> None:

@@ -29,7 +29,7 @@ class CertainReads(MachineReads):
 
     def serve_some(self) -> None:
         """Serve the ready reads, if the state allows that."""
-        if self._typed.release.is_authoritative or self._can_serve():
+        if self._typed.release.trust.is_authoritative or self._can_serve():
             super().serve_some()
             return
         config = self._node.config
@@ -44,7 +44,7 @@ class CertainReads(MachineReads):
 
     def capture(self):
         """Return the content of a backup. Further entries may have been applied since it was ready."""
-        if not (self._typed.release.is_authoritative or self._can_serve()):
+        if not (self._typed.release.trust.is_authoritative or self._can_serve()):
             raise ReadFailed(PROVISIONAL)
         return super().capture()
 
@@ -74,4 +74,4 @@ class CertainReads(MachineReads):
             return False
         release = self._typed.release
         # No digest covers the fields that only this class has, and the switch resets them.
-        return release.is_certain and not (release.ran_index and self._typed.has_extra_state)
+        return release.trust.is_certain and not (release.ran_index and self._typed.has_extra_state)

@@ -170,14 +170,14 @@ _OPTIONAL = (
 
 
 class MachineWrapper:
-    """Base for a `StateMachine` that wraps another. A subclass defines `apply`; the rest of the port is passed through.
+    """Base for a `StateMachine` that wraps another. A subclass defines `apply`; what it leaves out is passed through.
 
     The actor detects optional methods with `hasattr`, so the wrapper exposes only those that the wrapped machine has.
     """
 
     def __init__(self, machine) -> None:
         for name in _OPTIONAL:
-            if hasattr(machine, name):
+            if hasattr(machine, name) and not hasattr(type(self), name):
                 setattr(self, name, getattr(machine, name))
 
 

@@ -185,7 +185,7 @@ class SharingActor(RaftActor):
 
 
 class TypedActor(SharingActor):
-    """The actor of a typed machine, which must be wrapped in a `quorate.typed.safety.replay_check.ReplayCheck`."""
+    """The actor of a typed machine, which must be wrapped in its `quorate.typed.guards.Guards`."""
 
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
     __slots__ = (
@@ -202,21 +202,19 @@ class TypedActor(SharingActor):
     )
     starts_slowly = True
 
-    def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, slicer=None, **features) -> None:
+    def __init__(self, lock, node: Node, *ports, snapshots: SnapshotScheduler, duties, **features) -> None:
         # A member without a typed machine loads none of these.
         from ..members.machine_addition import MachineAddition
         from ..members.wall_clock import WallClock
         from .certain_reads import CertainReads
         from .idle_snapshots import IdleSnapshots
         from .last_snapshot import LastSnapshot
-        from .sliced_work import SlicedWork
 
         machine = ports[-2]
         sessions = machine.sessions
-        self.work = snapshots.work = machine.work = SlicedWork(node, slicer or Slicer())
+        assert snapshots.work is not None
+        self.work = snapshots.work
         self.meter = sessions.typed.meter(node, self.work, sessions.typed)
-        machine.migration.work = self.work
-        snapshots.is_allowed = machine.allows_snapshot
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
         if hasattr(sessions, "store_only"):
             duties = [MachineAddition(node, sessions, duties[0], self._wall_clock)] + duties[1:]
@@ -227,10 +225,14 @@ class TypedActor(SharingActor):
         self._source = StateSource(node, ports[3], snapshots)
         self._in_force = sessions.typed.release
         self._checksums = sessions.typed.checksums
-        self._rollout = machine.begin_rollouts(snapshots, fetch, reads, lambda: comparison.diverged)
-        node.may_propose = self._may_propose  # type: ignore[method-assign]
-        self._audit = machine.new_audit(ports[3].read_snapshot)
-        duties = [self._wall_clock, machine, self._rollout, schemas] + duties + [self._audit, comparison]
+        machine.join(self.work, snapshots, fetch, reads, lambda: comparison.diverged, ports[3].read_snapshot)
+        self._rollout = machine.rollout
+        self._audit = machine.audit
+        node.gate = self
+        if sessions.typed.migrates:
+            duties.insert(1, machine.migration)
+        guards = [machine, machine.recorder, machine.trials, self._rollout]
+        duties = [self._wall_clock] + guards + [schemas] + duties + [self._audit, comparison]
         self.last_snapshot = LastSnapshot(node, snapshots, self._wake)
         self.idle_snapshots = IdleSnapshots(node, snapshots, sessions.typed)
         duties.append(self.idle_snapshots)
@@ -246,7 +248,7 @@ class TypedActor(SharingActor):
     def hand_over_code(self) -> bool:
         """Announce that this member stops; return whether to wait, because it may be the last holder (contract T5)."""
         must_wait: bool = self._rollout.leave()
-        if self._rollout.is_mixed:
+        if self._machine.recorder.others:
             self._wake()
         return must_wait
 
@@ -260,7 +262,7 @@ class TypedActor(SharingActor):
         self._rollout.stay()
         self.last_snapshot.cancel()
 
-    def _may_propose(self) -> bool:
+    def may_propose(self) -> bool:
         """No last snapshot would cover an entry of the leader's own duties either, and any entry may fire an alarm."""
         is_stopping = self.last_snapshot.is_stopping and self.node.leading is not None
         return not is_stopping and bool(self._rollout.may_append())
@@ -282,8 +284,8 @@ class TypedActor(SharingActor):
         if is_full or (self.last_snapshot.is_stopping and self.node.leading is not None):
             proposal.settle(NotLeader(None), None, 0, len(proposal.commands))
             return
-        if self.node.features.is_held and super()._must_hold(now) and self._machine.level_problem:
-            refusal = ProposalRefused(_STUCK.format(self.node.id, self._machine.level_problem))
+        if self.node.features.is_held and super()._must_hold(now) and self._machine.trials.level_problem:
+            refusal = ProposalRefused(_STUCK.format(self.node.id, self._machine.trials.level_problem))
             proposal.settle(refusal, None, 0, len(proposal.commands))
             return
         self._wall_clock.settle(now)
@@ -292,10 +294,10 @@ class TypedActor(SharingActor):
     def _must_hold(self, now: int) -> bool:
         if self._held and self._backlog.held_index == self.node.log.applied_index:
             return True
-        if self._rollout.open_term == self.node.term and self._in_force.is_authoritative:
+        if self._rollout.open_term == self.node.term and self._in_force.trust.is_authoritative:
             return False
         if super()._must_hold(now):
-            return not (self.node.features.is_held and self._machine.level_problem)
+            return not (self.node.features.is_held and self._machine.trials.level_problem)
         return not self._rollout.may_append()
 
     def _apply(self, entries) -> None:
@@ -309,7 +311,7 @@ class TypedActor(SharingActor):
             count += 1
         if self.work.is_busy:  # a backup has begun since the entries were taken
             self.node.log.put_back()
-        elif not count or self._machine.is_replaying:
+        elif not count or self._machine.replay.is_replaying:
             self.work.begin(lambda: self._apply_in_slices(entries[: count or 1]), self._lock)
         else:
             super()._apply(entries[:count])
@@ -334,7 +336,7 @@ class TypedActor(SharingActor):
             RaftActor._apply(self, entries)
         finally:
             self.node.log.put_back()
-        if self._machine.is_replaying:
+        if self._machine.replay.is_replaying:
             self.snapshots.replay_s += self._backlog.seconds() - began_s
 
     def _restore(self, snapshot) -> None:
@@ -350,11 +352,11 @@ class TypedActor(SharingActor):
         super().abandon(reason)
 
     def _settle(self, first: int, answers: "list[object]") -> None:
-        self._machine.flush()
-        if not self._in_force.is_authoritative:
+        self._machine.recorder.flush()
+        if not self._in_force.trust.is_authoritative:
             self._abandon_proposals("the leader's state has turned out to differ from the majority's")
             return
-        if self._rollout.is_mixed:
+        if self._machine.recorder.others:
             self._transport.send(self.node.outbox.take())  # the checksums must not die with this member
         self._checksums.answered_index = first + len(answers) - 1
         super()._settle(first, answers)
@@ -419,7 +421,7 @@ class TypedActor(SharingActor):
             self._wake_by(meter.due_ms)
 
     def _measure(self, now: int) -> None:
-        if self._machine.is_replaying or self.last_snapshot.is_stopping:
+        if self._machine.replay.is_replaying or self.last_snapshot.is_stopping:
             self.meter.due_ms = now + self.node.config.heartbeat_interval_ms
         elif not self.work.is_busy:
             self.meter.settle(self.node.pass_time(now))
@@ -463,20 +465,22 @@ def server_actor(
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
     hold it too.
     """
-    snapshots = SnapshotScheduler(node, machine, storage, clock)
     duties: "list[object]" = []
     sessions = machine.sessions if hasattr(machine, "wall") else None  # see `TypedActor`
+    work = None
+    if sessions is not None:
+        from .sliced_work import SlicedWork
+
+        work = SlicedWork(node, slicer or Slicer())
+    snapshots = SnapshotScheduler(node, machine, storage, clock, work)
     if hasattr(machine, "version"):
         limits = () if sessions is None else (sessions.max_version, _may_raise(machine, clock))
         duties.append(MachineVersions(node, machine.version, *limits))
-    if sessions is not None and sessions.typed.migrates:
-        duties.append(machine.migration)
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):
         machine.state.is_cheap = snapshots.is_unobtrusive
         duties.append(StateComparison(node, machine.state, sessions and sessions.digest_done))
-    typed_ports = {} if sessions is None else {"slicer": slicer}
     return (SharingActor if sessions is None else TypedActor)(
         lock,
         node,
@@ -491,5 +495,4 @@ def server_actor(
         duties=duties,
         failover=FastFailover(node),
         is_late=is_late,
-        **typed_ports,
     )

@@ -53,21 +53,19 @@ class SnapshotScheduler:
         duration_ms: how long this node took for its last snapshot, until it was durable.
         replay_s: the time spent applying entries since the last snapshot began; see `backlog.py`.
         failure: the exception that made the last attempt fail, or None.
-        is_allowed: returns whether a snapshot may be taken, given whether it is an extra one below the thresholds.
         is_last: whether the node is about to stop, so that a snapshot must not wait for its slot.
         work: captures the state in slices; None if the machine cannot do that.
         handlers: maps each mailbox message class that this object handles to its handler.
     """
 
-    def __init__(self, node: "Node", machine, storage, clock) -> None:
+    def __init__(self, node: "Node", machine, storage, clock, work: "SlicedWork | None" = None) -> None:
         self.size_bytes = 0
-        self.is_allowed = lambda is_extra: True
         self.is_last = False
         self.duration_ms = 0
         self.replay_s = 0.0
         self._began_ms: "int | None" = None  # while a snapshot of this node's own state is in progress
         self.failure: "Exception | None" = None
-        self.work: "SlicedWork | None" = None
+        self.work = work
         self.handlers = {SnapshotAborted: self._on_failed}
         self._node = node
         self._machine = machine
@@ -84,6 +82,10 @@ class SnapshotScheduler:
         self._has_handed_over = False  # whether a leadership transfer was tried for the due snapshot
         self._goal = (0, 0)  # (index that the next snapshot must cover, time of that request)
         self._led_ms = -node.config.election_timeout_ms  # when the node was last the leader while a snapshot was due
+
+    def is_allowed(self, is_extra: bool) -> bool:
+        """Whether a snapshot may be taken, given whether it is an extra one below the thresholds."""
+        return not hasattr(self._machine, "allows_snapshot") or bool(self._machine.allows_snapshot(is_extra))
 
     def begin(self, now: int) -> None:
         """Start saving a snapshot that is due, unless it should be deferred."""

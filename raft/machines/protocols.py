@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from ..entries import Entry
 
@@ -220,6 +220,36 @@ class ReplicatedSchema(Protocol):
     def adoption(self, used: list[Any]) -> bytes: ...
 
 
+class Healer(Protocol):
+    """See `quorate.typed.releases.healing.Healing`."""
+
+    def begin(self, index: int, where: str) -> bool: ...
+
+
+class DigestRecorder(Protocol):
+    """See `quorate.typed.safety.recorder.Recorder`."""
+
+    def note_digest(self, index: int, table: bytes) -> None: ...
+
+
+class DigestPolicy(Protocol):
+    """Decides whether a replica computes the digest for a `Mark`."""
+
+    def wants_digest(self, index: int) -> bool: ...
+
+
+class StateTrust(Protocol):
+    """See `quorate.typed.releases.trust.Trust`."""
+
+    is_certain: ClassVar[bool]
+    is_authoritative: ClassVar[bool]
+    is_lost: ClassVar[bool]
+    base_index: int
+
+    @property
+    def contradiction(self) -> tuple[int, str] | None: ...
+
+
 class ResultChecksums(Protocol):
     """What the layers around a typed machine need of `quorate.typed.safety.checksums.Checksums`."""
 
@@ -235,8 +265,10 @@ class ResultChecksums(Protocol):
     audited: tuple[int, bytes] | None
     answered_index: int
     is_outvoted: bool
-    heal: Callable[[int, str], bool]
-    replies: Callable[[Callable[[bytes], bytes]], Iterable[bytes]]
+    is_judged: bool
+    healer: Healer | None
+    recorder: DigestRecorder | None
+    sessions: Any
 
     def judge(self, kind: int, index: int, has_majority: bool, table: bytes) -> bool: ...
 
@@ -252,23 +284,16 @@ class ReplicatedRelease(Protocol):
 
     code: bytes
     is_foreign: bool
-    is_certain: bool
-    is_authoritative: bool
-    is_lost: bool
     was_ready: bool
-    base_index: int
     ran_index: int
     restores: int
-    wants_digest: Callable[[int], bool]
+    digest_policy: DigestPolicy | None
 
     @property
     def own_code(self) -> bytes: ...
 
     @property
-    def contradiction(self) -> tuple[int, str] | None: ...
-
-    @property
-    def is_contradicted(self) -> bool: ...
+    def trust(self) -> StateTrust: ...
 
     def own_queries(self) -> list[str]: ...
 
@@ -349,7 +374,7 @@ class TypedMachine(Protocol):
 
     def one_capture(self) -> AbstractContextManager[object]: ...
 
-    def state_table(self, index: int, digest: int) -> bytes: ...
+    def finish_digest(self, index: int, digest: int) -> None: ...
 
     # Checking a replay
 

@@ -83,7 +83,6 @@ class SessionMachine:
         version: the version of the state machine.
         state: the digest of the state, for comparison with other members.
         typed: the internal interface of a typed machine; None for another machine.
-        on_digest: called with the index and the table of each digest of a typed machine's state.
         skipped: the term of each entry that an operator has skipped, by index.
         has_failed_in_time: whether `pass_time` has raised; if so, the failure was not caused by a command.
         is_postponed: whether the member serves the store alone, because others lack its machine; see `first_machine`.
@@ -112,8 +111,7 @@ class SessionMachine:
         self._divert: Callable[[Entry], Reply | None] | None = None  # may apply an entry in place of `apply`
         self.typed = can.typed
         if self.typed is not None:
-            self.typed.checksums.replies = self._table.snapshot
-        self.on_digest: Callable[[int, bytes], None] = lambda index, table: None
+            self.typed.checksums.sessions = self._table
         self._use_level = can.use_level
         self._level = FEATURE_LEVEL  # the level last passed to the machine and the store, if they follow levels
         if self._use_level is not None:
@@ -373,7 +371,7 @@ class SessionMachine:
 
     def _migrate(self, index: int) -> None:
         """Run the user's migration. Its errors stop the member, unless the code in force has the result."""
-        if self.typed is None or self.typed.release.is_authoritative:
+        if self.typed is None or self.typed.release.trust.is_authoritative:
             self.version.tell()
             return
         self.typed.release.ran(index)
@@ -404,7 +402,7 @@ class SessionMachine:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
             self.state.suspect()
-        elif self.typed is not None and not self.typed.release.is_certain:
+        elif self.typed is not None and not self.typed.release.trust.is_certain:
             self.state.suspect()  # a provisional state may rightly differ
         elif self.typed is not None and level >= PROMPT_LEVEL:
             self.state.begin(entry.index, self._comparable)
@@ -427,7 +425,7 @@ class SessionMachine:
         """Handle a state digest that is complete; return whether `checksum_comparison` reports it."""
         if self.typed is not None:
             assert self.state.value is not None
-            self.on_digest(self.state.index, self.typed.state_table(self.state.index, self.state.value))
+            self.typed.finish_digest(self.state.index, self.state.value)
         return self.compares_checksums
 
     def _apply_to_typed(self, kind: int, payload: bytes, index: int) -> Reply:

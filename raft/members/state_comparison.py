@@ -130,7 +130,7 @@ class StateComparison:
         """Return when to propose a comparison, or to ask the leader for one."""
         state, node = self._state, self._node
         # A provisional replica would skip the comparison, and ask again.
-        is_wanted = state.suspect_index is not None and (state.typed is None or state.typed.release.is_certain)
+        is_wanted = state.suspect_index is not None and (state.typed is None or state.typed.release.trust.is_certain)
         if node.leading is None and not is_wanted:  # the common case on a follower
             self._written_ms = None
             return None

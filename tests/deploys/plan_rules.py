@@ -48,7 +48,7 @@ class PlanRules:
             self._transfers = 0
         if node.transfer not in (None, transfer):
             self._transfers += 1
-            self._forbid(self._release.is_authoritative, "hands over, although it could answer commands")
+            self._forbid(self._release.trust.is_authoritative, "hands over, although it could answer commands")
         if plan.fence_index not in (0, before.fence_index):
             self._check_fence(last_index, was_fenced)
         elif before.fence_index and plan.target and not (plan.fence_index or self._switch_index):
@@ -77,7 +77,7 @@ class PlanRules:
         self._fenced = {id: each for id, each in reports.items() if each.fence_index == self._plan.fence_index}
         self._voters = [each for id, each in reports.items() if configuration.may_lead(id) and not each.is_leaving]
         self._has_holder = any(each.code == in_force and each.is_certain for each in self._voters)
-        if self._release.is_authoritative and not reports[self._node.id].is_leaving:
+        if self._release.trust.is_authoritative and not reports[self._node.id].is_leaving:
             self._has_holder = True
             self._served_ms = self._node.now
         staying = [each.code for each in reports.values() if not each.is_leaving]
@@ -88,7 +88,7 @@ class PlanRules:
     def _check_plan(self):
         plan = self._plan
         is_aiming = plan.target or self._switch_index
-        commands_wait = is_aiming or not self._release.is_authoritative
+        commands_wait = is_aiming or not self._release.trust.is_authoritative
         self._forbid((plan.fence_index or plan.refusal) and not is_aiming, "holds up commands without a switch")
         self._forbid(self._switching.is_fenced() != bool(plan.fence_index), "misreports whether it has a fence")
         self._forbid(commands_wait and not plan.is_switching, "does not say that commands wait")
@@ -136,7 +136,7 @@ class PlanRules:
             paused_ms = node.now - max(self._timeouts_ms, default=-inf)
             self._forbid(paused_ms < FENCE_TIMEOUTS * self._timeout_ms, "leaves writes no time between two fences")
             self._forbid(self._is_replaying(plan.target) and not was_fenced, "makes writes wait for a replay")
-        elif not (self._majority or self._release.is_authoritative or self._transfers >= TRANSFERS):
+        elif not (self._majority or self._release.trust.is_authoritative or self._transfers >= TRANSFERS):
             self._check_wait([id for id, each in self._reports.items() if each.is_offered])
 
     def _check_timeout(self, lasted_ms):

@@ -8,10 +8,10 @@ from unittest.mock import patch
 from quorate.raft.members.releases import PLAN, REPORT, ReleaseNote
 from quorate.raft.outbox import Outbox
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.typed import guards
 from quorate.typed.releases import rollout
 from quorate.typed.releases.reports import NO_PLAN, decode_plan, decode_report
 from quorate.typed.releases.switching import Switching
-from quorate.typed.safety import replay_check
 from tests.deploys.plan_rules import PlanRules
 
 MAX_REPEATS = 8  # of one note within an election timeout; four are periodic
@@ -36,7 +36,7 @@ def enforce_rules(service):
             replicas[message.sender].check_note(receiver, message)
         send_in_term(outbox, receiver, message)
 
-    service.enter_context(patch.object(replay_check, "Rollout", new_rollout))
+    service.enter_context(patch.object(guards, "Rollout", new_rollout))
     service.enter_context(patch.object(rollout, "Switching", new_switching))
     service.enter_context(patch.object(Outbox, "send_in_term", send))
 
@@ -50,7 +50,7 @@ class ReplicaRules:
         self.rollout.why_not_started = partial(self._why_not_started, self.rollout.why_not_started)
         fetch.begin = partial(self._fetch, fetch.begin)
         guard.typed.objection = partial(self._examine, guard.typed.objection)
-        guard.typed.release.wants_digest = partial(self._wants_digest, guard.typed.release.wants_digest)
+        self.rollout.wants_digest = partial(self._wants_digest, self.rollout.wants_digest)
         self._node = node
         self._guard = guard
         self._release = guard.typed.release
@@ -98,14 +98,14 @@ class ReplicaRules:
         self._sent[receiver, note.kind] = content, [*times_ms, node.now]
         self._forbid(len(times_ms) > MAX_REPEATS, "keeps repeating a note")
         if note.kind == REPORT:
-            self._forbid(self._release.is_authoritative and self._plan == NO_PLAN, "reports outside a rollout")
+            self._forbid(self._release.trust.is_authoritative and self._plan == NO_PLAN, "reports outside a rollout")
             self._check_report(decode_report(note.content))
 
     def _check_report(self, report):
         node = self._node
         has_state = node.snapshots.restoring is None and bool(self._release.code)
         self._forbid(report.label != (self._guard.label or ""), "misreports its label")
-        self._forbid(report.is_certain != (has_state and self._release.is_certain), "misreports its state")
+        self._forbid(report.is_certain != (has_state and self._release.trust.is_certain), "misreports its state")
         is_waiting = has_state and bool(self._reads.parked or not report.is_certain)
         self._forbid(report.wants_mark != is_waiting, "misreports whether it waits for a certain state")
         self._forbid(report.is_offered and not self._guard.may_report_class(), "offers a release during its replay")
@@ -138,7 +138,7 @@ class ReplicaRules:
     def _why_not_started(self, ask):
         why = ask()
         release = self._release
-        if not why and not release.is_authoritative:
+        if not why and not release.trust.is_authoritative:
             is_listed = any(each[:2] == (self._node.id, release.own_code) for each in self._plan.others)
             is_settled = is_listed and self._has_plan(timeouts=2) and not self._plan.is_switching
             self._forbid(release.code and (not is_settled or self._guard.migration.is_untried), "is ready too early")
@@ -150,7 +150,7 @@ class ReplicaRules:
         return objection()
 
     def _wants_digest(self, ask, index):
-        is_judged = not (self._release.is_certain or self._release.is_contradicted)
+        is_judged = not (self._release.trust.is_certain or self._release.trust.contradiction)
         self._forbid(ask(index) and not (is_judged or self._node.leading), "computes a digest that nobody needs")
         return ask(index)
 
@@ -164,11 +164,11 @@ class ReplicaRules:
         self._forbid(is_occupied or is_useless, "fetches the state at the wrong moment")
         is_unsaved = plan.seal_index and self._snapshots.covered < plan.fence_index
         must_save = is_unsaved and self._guard.typed.schema.is_lacking
-        self._forbid(is_for_disk and not (must_save and release.is_certain), "means to keep a wrong state")
+        self._forbid(is_for_disk and not (must_save and release.trust.is_certain), "means to keep a wrong state")
         if not (must_save or self._reads.parked):
             is_log_long = self._snapshots.has_grown(2) and not self._snapshots.can_save()
-            has_cause = release.is_lost or (is_log_long if release.is_foreign else not release.is_certain)
-            is_urgent = release.is_lost and (plan.fence_index or not release.is_foreign)
+            has_cause = release.trust.is_lost or (is_log_long if release.is_foreign else not release.trust.is_certain)
+            is_urgent = release.trust.is_lost and (plan.fence_index or not release.is_foreign)
             pause_ms = node.config.heartbeat_interval_ms if is_urgent else 1000
             self._forbid(not has_cause or now < self._fetched_ms + pause_ms, "fetches the state without need")
         self._fetched_ms = now

@@ -248,7 +248,7 @@ def test_seal_heeds_a_contradiction_that_arrives_between_its_slices(sealing, is_
 
     list(steps)
 
-    assert release.is_certain != is_contradicted
+    assert release.trust.is_certain != is_contradicted
 
 
 def test_abandoned_seal_leaves_no_digest_that_could_never_finish(sealing):

@@ -80,7 +80,7 @@ def test_addition_is_accepted_after_a_crash_right_behind_the_first_schema():
         cluster.run(2_000)
         cluster.upgrade("n1")
         cluster.run_until(lambda: schema_of(cluster, "n1").is_settled)
-        host.replay.flush()
+        host.replay.recorder.flush()
 
         cluster.kill("n1")
         releases.classes["n1"] = replace(before, columns=(key, Part(2, "added", "added", 3))).compiled()["Ledger"]

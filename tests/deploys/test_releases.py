@@ -4,11 +4,11 @@ import pytest
 
 from quorate.raft.driver.certain_reads import CertainReads
 from quorate.raft.driver.server import TypedActor
+from quorate.typed.guards import Guards
 from quorate.typed.releases import in_force
 from quorate.typed.releases.healing import Healing
 from quorate.typed.releases.in_force import ReleaseInForce
 from quorate.typed.releases.switching import Switching
-from quorate.typed.safety.replay_check import ReplayCheck
 from quorate.typed.safety.state_shape import StateFit
 from tests.deploys.rollouts import STOPS, Releases
 from tests.deploys.shop import EDITS
@@ -70,7 +70,7 @@ BUGS = {
     "other code leaves the state certain": (ReleaseInForce, "ran", lambda *_: None),
     "a seal confirms any state": (ReleaseInForce, "_seal", lambda self, *_: self._trust()),
     "a provisional state answers queries": (CertainReads, "_can_serve", lambda self: True),
-    "a provisional state is saved": (ReplayCheck, "allows_snapshot", lambda self, _: self.is_verified()),
+    "a provisional state is saved": (Guards, "allows_snapshot", lambda self, _: self.is_verified()),
     "commands pass a fence": (Switching, "is_fenced", lambda self: False),
     "a new field keeps what other code wrote to it": (StateFit, "initials", lambda *_: {}),
     "a canary is put in force": (Switching, "_majority", _any_other_code),

@@ -150,7 +150,7 @@ def test_golden_seal_verifies_only_a_harmless_edit(machine, is_certain):
     for index, data in enumerate(golden("commands")[:5], 1):
         sessions.apply(Entry(index, 1, COMMAND, data, 1000 * index))
 
-    assert sessions.typed.release.is_certain == is_certain
+    assert sessions.typed.release.trust.is_certain == is_certain
 
 
 def member_of(machine, folder):

@@ -377,7 +377,7 @@ class Replicas(Platform):
         sites = self.service.deployed_sites
         if self.service.plan.machine is not First or len({site.release for site in sites}) > 1:
             return self.committed.voters
-        self.wait(lambda: [site for site in sites if not site.host.machine.typed.release.is_authoritative])
+        self.wait(lambda: [site for site in sites if not site.host.machine.typed.release.trust.is_authoritative])
         return self.committed.voters, sites[0].host.machine.typed.release.code
 
     # Faults

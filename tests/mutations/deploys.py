@@ -56,10 +56,9 @@ DEPLOYS = (
         "self._keep([])  # the leader's snapshot",
         "pass  # the leader's snapshot",
     ),
-    _in_replay(
+    Mutation(
         "class not checked against the noted schema",
-        "        if _SCHEMA in self._latest:\n",
-        "        if _SCHEMA in self._latest and not self._frames:\n",
+        (("quorate/typed/safety/foresight.py", "if noted_schema is not None:", "if False:"),),
     ),
     _in_replay(
         "edited class starts although it changes a replayed result",
@@ -69,8 +68,8 @@ DEPLOYS = (
     ),
     _in_release(
         "replica keeps a state that contradicts a recorded result",
-        "        self._lose(index)\n        self.has_disagreed",
-        "        self.has_disagreed",
+        "        self.trust = self.trust.contradicted(Contradiction(index, what))\n",
+        "",
     ),
     _in_replay(
         "replay may contradict its notes if the fingerprint is unchanged",
@@ -96,15 +95,14 @@ DEPLOYS = (
         "self._unwritten += outcomes\n",
         _REPLAYS,
     ),
-    _in_replay(
+    Mutation(
         "provisional state is saved",
-        "        if not self._release.is_certain:\n            return False\n",
-        "",
+        (("quorate/typed/guards.py", "if not self._release.trust.is_certain:\n", "if False:\n"),),
     ),
     in_core(
         "provisional state answers a linearizable read",
         "driver/certain_reads",
-        "return release.is_certain and not (",
+        "return release.trust.is_certain and not (",
         "return not (",
         "tests/transport_sim/test_scenarios_stops.py",
     ),

@@ -113,7 +113,7 @@ def kill_and_upgrade(simulation):
 @pytest.mark.parametrize("seed", range(12))
 def test_edits_without_a_version_deploy_under_faults(seed):
     def is_deployed(counter):
-        return type(counter) is Doubles and counter.__quorate__.release.is_authoritative
+        return type(counter) is Doubles and counter.__quorate__.release.trust.is_authoritative
 
     nodes = (3, 1, 5, 2)[seed % 4]
     deploying(First, Saves, Doubles, seed=seed, nodes=nodes, faults="all", at_end=is_deployed).run().check()

@@ -94,7 +94,7 @@ def test_replay_of_an_edit_to_a_field_that_the_class_lacks_is_provisional(first,
     for entry in rollout.log:
         entry(replaying)
 
-    assert not replaying.__quorate__.release.is_certain
+    assert not replaying.__quorate__.release.trust.is_certain
 
 
 def test_unnamed_removal_is_refused_with_the_name_to_use():

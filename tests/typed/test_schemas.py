@@ -1,5 +1,7 @@
 """Edits to the types that `tests/deploys` does not generate."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from quorate import ReadFailed, SchemaDiffers
@@ -7,9 +9,9 @@ from quorate.actors.machine import with_sessions
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.node import Node
 from quorate.typed.description import DESCRIBE_STATE
+from quorate.typed.guards import Guards
 from quorate.typed.json_snapshots import snapshot_as_json
 from quorate.typed.packing import pack, unpack
-from quorate.typed.safety.replay_check import ReplayCheck
 from tests.typed.releases import release, request
 
 pytestmark = pytest.mark.contract("T4")
@@ -176,7 +178,8 @@ def test_class_gives_no_backup_until_its_removal_has_taken_effect():
     old, _ = release("class Item(Enum): A = 1\nclass Bank(Machine): version = 2; notes: list[str]", name="Bank")
     new, _ = release("class Item(Enum): A = 1\nclass Bank(Machine): version = oldest = 2", old, "Bank")
     sessions = with_sessions(new, SessionLimits())
-    member = ReplayCheck(Node("n1", None), sessions, sessions, wall=None, notes=None)
+    member = Guards(Node("n1", None), sessions, sessions, notes=None)
+    member.rollout = SimpleNamespace(is_last_resort=False)
 
     with pytest.raises(ReadFailed, match="lacks a part"):
         member.snapshot()

@@ -148,7 +148,7 @@ class Workers(Workload):
         host = site.host
         releases = [Breaking]
         if site.runtime is not None and host.replay.is_verified() and host.machine.typed.schema.is_settled:
-            host.replay.flush()
+            host.replay.recorder.flush()
             notes = host.disk.incarnation, site.power_losses
             edited = rewriting(host.machine.inner.count, lambda: notes == (host.disk.incarnation, site.power_losses))
             self._rewriting.add(edited)

@@ -135,6 +135,6 @@ def _must_hand_over(leader: Host) -> bool:
     if leader.actor is None or node.transfer is None or node.transfer.ticket or node.disk_space.is_full:
         return True
     if leader.replay is not None:
-        return not leader.replay.typed.release.is_authoritative
+        return not leader.replay.typed.release.trust.is_authoritative
     snapshots = leader.actor.behaviour.snapshots
     return snapshots is not None and not snapshots.is_short()

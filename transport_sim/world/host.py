@@ -102,7 +102,7 @@ class Host:
         program: what `start` starts in place of a bare node, if anything.
         repairs: whether the host comes back after a refusal or a disk failure, with a class or release that fits.
         replay: the check around a typed machine; None for another machine.
-        accepted: see `ReplayCheck`.
+        accepted: see `Guards`.
         may_upgrade: whether the host may start with a later class, see `Application.waits_for_schema`.
         release: a class to start in place of the installed one, until the member refuses it; or None.
         previous: the release that was in force when a replay was refused; it overrides both, see `faults.remedy`.

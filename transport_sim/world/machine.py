@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
+from types import SimpleNamespace
 from typing import Any
 
 from quorate.actors.errors import SchemaDiffers
@@ -140,7 +141,7 @@ class Machine:
         if self.typed is None:
             return False
         release = self.typed.release
-        return not (release.is_certain if release.code else self.has_first_code)
+        return not (release.trust.is_certain if release.code else self.has_first_code)
 
     def has_versions(self, name: str, oldest: int, newest: int, versions: MachineVersions | None) -> None:
         """Enable versioning: set the machine's name and versions, and check the active version at each command."""
@@ -363,9 +364,9 @@ class SnapshotMachine(Machine):
         assert self.typed is not None
         self._moments += 1
         release = self.typed.release
-        before = release.code, release.is_certain
+        before = release.code, release.trust.is_certain
         needs_snapshot: bool = self.typed.inner.change_release(entry)
-        if before != (release.code, release.is_certain):
+        if before != (release.code, release.trust.is_certain):
             self.is_changed = True
             self.compare()
         return needs_snapshot
@@ -374,13 +375,13 @@ class SnapshotMachine(Machine):
         """Treat it as a violation if the node gives up its state for the majority's, which would hide the cause."""
         if self.typed is None or (agreement := self._agreement) is None:
             return
-        heal = self.typed.checksums.heal
+        healer = self.typed.checksums.healer
 
-        def checked(index: int, where: str) -> object:
+        def begin(index: int, where: str) -> object:
             agreement.heals(self._owner, index, where)
-            return heal(index, where)
+            return healer.begin(index, where)
 
-        self.typed.checksums.heal = checked
+        self.typed.checksums.healer = SimpleNamespace(begin=begin)
 
     def _record(self, method: str, argument: object) -> None:
         if self._journal is not None:
@@ -410,7 +411,7 @@ class SnapshotMachine(Machine):
         if self.inner is None:
             return self._head()
         contents = self._inner_snapshot()
-        self.gave_provisional = self.typed is not None and not self.typed.release.is_certain
+        self.gave_provisional = self.typed is not None and not self.typed.release.trust.is_certain
         self._agree(contents)
         whole = [*self._head(), contents]
         if self.typed is None:
@@ -468,7 +469,7 @@ class SnapshotMachine(Machine):
             return
         fields = {}
         if self.typed is not None:
-            if self.typed.schema.is_lacking or not self.typed.release.is_certain:
+            if self.typed.schema.is_lacking or not self.typed.release.trust.is_certain:
                 return
             if self.typed.schema.schema is None and not self.has_first_code:
                 return  # a later class has its own fields until it meets the first schema, before any command

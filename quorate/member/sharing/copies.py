@@ -209,7 +209,7 @@ def _last_unrepeatable(sessions: SessionMachine) -> int:
     if sessions.typed is None:
         return sessions.version.raised_index
     release = sessions.typed.release
-    if not release.is_certain:
+    if not release.trust.is_certain:
         return 0  # the owner has computed them itself, and can store no snapshot
     return max(sessions.version.raised_index, release.ran_index)
 
@@ -227,7 +227,7 @@ def checksums(sessions: SessionMachine | None, index: int) -> Sequence[Any]:
     The result is empty unless the code in force has produced the state. Any other state is provisional, and a copy of
     it may differ without being wrong.
     """
-    if sessions is None or (sessions.typed is not None and not sessions.typed.release.is_authoritative):
+    if sessions is None or (sessions.typed is not None and not sessions.typed.release.trust.is_authoritative):
         return ()
     results = {}
     if sessions.typed is not None and sessions.compares_checksums:

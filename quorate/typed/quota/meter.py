@@ -166,7 +166,7 @@ class Meter:
     def _entries(self, size_bytes: int) -> list[bytes]:
         """Return what this member must log if the state has this size."""
         quota = self._quota
-        if self._node.leading is None or not (self._state.release.is_authoritative and self._has_level):
+        if self._node.leading is None or not (self._state.release.trust.is_authoritative and self._has_level):
             return []
         if quota.limit_bytes:
             return [] if quota.forbids(size_bytes) == bool(quota.full_bytes) else [encode(MEASURED, size_bytes)]

@@ -18,8 +18,10 @@ names one release's code as the *code in force*, and only that code decides what
 Read in this order:
 
     entries.py     the three entries: MARK, SEAL and SWITCH
-    in_force.py    what they do to one replica
+    trust.py       how far a replica's state is trusted, with the table of transitions
+    in_force.py    what the entries do to one replica
     reports.py     the replicas' reports to the leader, and the leader's plan
+    phases.py      the phases of a switch, with the table of transitions
     switching.py   the leader's part: when to switch, to which code, and from whose state
     rollout.py     every replica's part: reporting, fetching a state, and readiness
     fitness.py     whether a release can take the state over

@@ -10,7 +10,7 @@ from itertools import islice
 
 from quorate.raft.machines.protocols import ReplicatedRelease
 
-from .in_force import Contradiction
+from .trust import Contradiction
 
 MAX_KEPT = 4096  # checksums of each kind; older ones are dropped, and the next digest covers their entries
 
@@ -23,15 +23,19 @@ _WHAT = "its result"
 class Evidence:
     """Compares the two checksums of an entry, whichever arrives first.
 
+    Args:
+        noted: see `Notebook.found`.
+
     Attributes:
         recorded: the checksums of the results that the code in force has returned, by index and term.
         replayed: the checksums of this replica's own results, likewise.
     """
 
-    def __init__(self, release: ReplicatedRelease) -> None:
+    def __init__(self, release: ReplicatedRelease, noted: dict[int, tuple[int, int]]) -> None:
         self.recorded: Outcomes = {}
         self.replayed: Outcomes = {}
         self._release = release
+        self.add_recorded((index, *noted[index]) for index in sorted(noted)[-MAX_KEPT:])
 
     def add_recorded(self, outcomes: Iterable[Outcome]) -> None:
         self._add(outcomes, self.recorded, self.replayed)
@@ -43,7 +47,7 @@ class Evidence:
         release = self._release
         for index, term, checksum in outcomes:
             kept[index, term] = checksum
-            is_in_doubt = not release.is_certain and index > release.base_index
+            is_in_doubt = not release.trust.is_certain and index > release.trust.base_index
             if is_in_doubt and others.get((index, term), checksum) != checksum:
                 release.contradict(index, _WHAT)
         if len(kept) > 2 * MAX_KEPT:

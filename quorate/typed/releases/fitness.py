@@ -39,16 +39,16 @@ class Fitness:
     def is_unchecked(self) -> bool:
         """Whether a first check is due: the release is not in force, and there is a state to check it against."""
         release = self._release
-        if not release.is_foreign or release.is_lost:
+        if not release.is_foreign or release.trust.is_lost:
             return False
-        if release.is_certain and not self._has_met_certain_state:
+        if release.trust.is_certain and not self._has_met_certain_state:
             return True
         return not self.objection and self._migration.is_untried
 
     def waive(self) -> None:
         """Record a pass without running a check. This is for the code in force, which has the state already."""
         self.objection = ""
-        self._has_met_certain_state |= self._release.is_certain
+        self._has_met_certain_state |= self._release.trust.is_certain
 
     def check(self, seal_index: int) -> None:
         """Check the release against the current state.
@@ -62,7 +62,7 @@ class Fitness:
         Raises:
             SchemaDiffers: the release cannot take the state over, and the member has not been ready yet.
         """
-        is_certain = self._release.is_certain
+        is_certain = self._release.trust.is_certain
         problem = self._typed.objection() if is_certain else ""
         if not problem and (seal_index or self._migration.is_untried):
             problem = self._migration.problem()

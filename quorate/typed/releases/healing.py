@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.actors.log import logger
@@ -14,6 +13,8 @@ if TYPE_CHECKING:
     from quorate.raft.machines.sessions import SnapshotSessionMachine
     from quorate.raft.node import Node
 
+    from ..safety.replay_check import ReplayCheck
+
 MAX_HEALS = 3  # within `PERIOD_MS`; then the member stops, or healing would hide a non-deterministic machine
 PERIOD_MS = 3_600_000
 
@@ -21,17 +22,12 @@ PERIOD_MS = 3_600_000
 class Healing:
     """Gives up a diverged state, so that the `Rollout` fetches the majority's.
 
-    Args:
-        forget_notes: drops the checksums that were recorded from the diverged state; see `safety/replay_check.py`.
-
     Attributes:
         count: how often this replica has healed.
         owes_copy: whether `keep_copy` must run before the state is replaced.
     """
 
-    def __init__(
-        self, node: Node, sessions: SnapshotSessionMachine, notes: Notes | None, forget_notes: Callable[[], None]
-    ) -> None:
+    def __init__(self, node: Node, sessions: SnapshotSessionMachine, notes: Notes | None, replay: ReplayCheck) -> None:
         assert sessions.typed is not None
         self.count = 0
         self.owes_copy = False
@@ -39,7 +35,7 @@ class Healing:
         self._sessions = sessions
         self._typed = sessions.typed
         self._notes = notes
-        self._forget_notes = forget_notes
+        self._replay = replay
         self._healed_ms: deque[int] = deque(maxlen=MAX_HEALS)
 
     def begin(self, index: int, where: str) -> bool:
@@ -54,7 +50,7 @@ class Healing:
         self.count += 1
         self.owes_copy = self._notes is not None
         self._typed.release.diverge(index, where)
-        self._forget_notes()
+        self._replay.forget_state()
         logger.error(
             "{} has diverged from the majority as of entry {}, in {}, and takes the majority's state. Make the "
             "machine deterministic, or check this host: see Healed replica in docs/runbook.md",
@@ -71,7 +67,7 @@ class Healing:
         entry = self._typed.checksums.entry
         snapshot = Snapshot(entry.index, entry.term, entry.stamp_ms, self._node.configuration)
         self.owes_copy = False
-        if self._typed.release.is_certain:
+        if self._typed.release.trust.is_certain:
             return  # the leader's snapshot has replaced it already
         try:
             file = self._notes.keep_state(snapshot, self._sessions.snapshot())

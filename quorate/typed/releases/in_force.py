@@ -1,11 +1,12 @@
-"""The release in force, and how far one replica's state can be trusted."""
+"""The release in force, and what the entries of a switch do to one replica."""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from dataclasses import replace
 from functools import cached_property
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate.actors.log import logger
 from quorate.raft.members.checksum_comparison import STATE
@@ -14,6 +15,10 @@ from ..safety.checksums import Checksums, by_field, difference, fields_table
 from ..safety.fingerprints import code_of, query_codes
 from ..specification import Specification
 from .entries import Mark, Seal, Switch, decode
+from .trust import Authoritative, Certain, Contradicted, Contradiction, Trust
+
+if TYPE_CHECKING:
+    from quorate.raft.machines.protocols import DigestPolicy
 
 PYTHON = sys.implementation.cache_tag
 
@@ -37,13 +42,6 @@ class State(Protocol):
     def offer(self) -> bytes: ...
 
     def switch(self, offer: bytes) -> None: ...
-
-
-class Contradiction(NamedTuple):
-    """Evidence that a provisional state is wrong: the entry, and a description of what differs there."""
-
-    at_index: int
-    what: str
 
 
 class Digest:
@@ -94,32 +92,20 @@ class ReleaseInForce:
         code, label: the fingerprint and the label in the last `Switch`; empty before the first.
         switches: how often the code in force has changed.
         is_foreign: whether this replica's class is not the code in force.
-        is_certain: whether the state is the one that the log defines.
-        is_authoritative: whether the state is certain and the class is in force. Only then may it answer commands.
-        base_index: the last entry up to which a provisional state was certain.
-        min_base_index: normally 0. If this class has contradicted a result from before the first switch, the index of
-            that switch. Replicas do not report their results for those entries, so nothing could check another replay
-            of them.
+        trust: how far the state can be trusted.
         ran_index: the last entry that this class has run while it was not in force, since the last restore.
-        is_lost: whether a provisional state needs a transfer, because a check has failed or was not possible.
-        contradiction: the earliest check that has failed. Later failures may only be its consequences.
-        contradicted_index: the entry of the latest check that has failed, or 0.
         has_disagreed: whether a check has failed while this class was not in force. A transfer does not reset this.
         digest: the digest for the last `Mark`, if this replica has computed it.
-        wants_digest: given the index of a `Mark`, returns whether to compute its digest.
+        digest_policy: None for a copy of a member's replica, which computes a digest only at a fence.
         restores: counts the restores, after which a copy of this replica is out of date.
         was_ready: whether this member has been ready since it started.
     """
 
-    is_certain: bool
-    is_authoritative: bool
-    base_index: int
-    contradiction: Contradiction | None
-    contradicted_index: int
+    trust: Trust
 
     def __init__(self, own: Specification) -> None:
         self._own = own
-        self.wants_digest: Callable[[int], bool] = lambda index: False
+        self.digest_policy: DigestPolicy | None = None
         self.restores = 0
         self.was_ready = False
         self.has_disagreed = False
@@ -175,49 +161,25 @@ class ReleaseInForce:
         self.switches = switches
         self.is_foreign = bool(code) and code != self.own_code
 
-    # Certain, provisional and lost
-
-    @property
-    def is_contradicted(self) -> bool:
-        """Whether the state is known to be wrong."""
-        return self.contradiction is not None
+    # The transitions of `trust`
 
     def ran(self, index: int) -> None:
         """Record that this class has run a command, an alarm or a migration, although it is not in force."""
         self.ran_index = index
-        self._doubt(index)
+        self.trust = self.trust.doubted(index)
 
     def contradict(self, index: int, what: str) -> None:
         """Record that the state is wrong as of an entry."""
-        self._lose(index)
+        self.trust = self.trust.contradicted(Contradiction(index, what))
         self.has_disagreed = True
-        self.contradicted_index = max(self.contradicted_index, index)
-        if self.contradiction is None or index < self.contradiction.at_index:
-            self.contradiction = Contradiction(index, what)
 
     def diverge(self, index: int, what: str) -> None:
         """Record that the state differs from the majority's. When that began is unknown, so no entry is trusted."""
         self.contradict(index, what)
-        self.base_index = 0
-
-    def _doubt(self, index: int) -> None:
-        if self.is_certain:
-            self.is_certain = self.is_authoritative = False
-            self.base_index = index - 1
-
-    def _lose(self, index: int) -> None:
-        self._doubt(index)
-        self.is_lost = True
+        self.trust.base_index = 0
 
     def _trust(self) -> None:
-        self.is_certain = True
-        self.is_authoritative = not self.is_foreign
-        self.base_index = 0
-        self.min_base_index = 0
-        self.is_lost = False
-        self.contradiction = None
-        self.contradicted_index = 0
-        self._unconfirmed = ""  # how the state differs from an adopted replay, which a later seal may still overrule
+        self.trust = Certain() if self.is_foreign else Authoritative()
 
     # Entries
 
@@ -225,7 +187,8 @@ class ReleaseInForce:
         """Apply a `RELEASE` entry. Every replica ignores one that is malformed."""
         entry = decode(payload)
         if isinstance(entry, Mark):
-            self.digest = Digest(state, index) if self.wants_digest(index) else None
+            is_wanted = self.digest_policy is not None and self.digest_policy.wants_digest(index)
+            self.digest = Digest(state, index) if is_wanted else None
         elif isinstance(entry, Seal):
             self._seal(state, entry, index)
         elif isinstance(entry, Switch):
@@ -242,7 +205,7 @@ class ReleaseInForce:
         known to be wrong. If two holders differ, either may be at fault, so a majority decides, and not the one that
         made the seal.
         """
-        return bool(seal.replayed_by) or not (self.is_certain or self.is_contradicted)
+        return bool(seal.replayed_by) or not isinstance(self.trust, Certain | Contradicted)
 
     def _seal(self, state: State, seal: Seal, index: int) -> None:
         digest = self.digest_at(seal.mark_index)
@@ -258,19 +221,17 @@ class ReleaseInForce:
         if seal.state:
             agrees = (own, digest.results) == (seal.state, seal.results)
         else:
-            agrees = (self.own_code, self.base_index) == (seal.replayed_by, seal.base_index)
+            agrees = (self.own_code, self.trust.base_index) == (seal.replayed_by, seal.base_index)
         if agrees:
             self._trust()
             if self.ran_index > seal.mark_index:
-                self._doubt(seal.mark_index + 1)
+                self.trust = self.trust.doubted(seal.mark_index + 1)
             return
         what = difference(STATE, own, seal.state, other="")
-        if what and self.is_certain:
+        if what and self.trust.is_certain:
             logger.error(_OVERRULED, self._own.machine.name, seal.base_index + 1, seal.mark_index, what)
-        self._lose(index)
-        if seal.replayed_by:
-            self._unconfirmed = what
-        elif what and self._own.machine.comparable:
+        self.trust = self.trust.lost(index, what if seal.replayed_by else self.trust.unconfirmed)
+        if what and not seal.replayed_by and self._own.machine.comparable:
             self.contradict(seal.mark_index, what)
 
     def _switch(self, state: State, switch: Switch, index: int) -> None:
@@ -281,11 +242,12 @@ class ReleaseInForce:
         is_first = not self.code
         switches = self.switches if is_first or switch.code == self.code else self.switches + 1
         self._adopt(switch.code, switch.label, switch.python, switch.queries, switches)
-        self.is_authoritative = self.is_certain and not self.is_foreign
+        if self.trust.is_certain:
+            self._trust()
         self.has_disagreed &= self.is_foreign
         if is_first and self.is_foreign:
             self.ran(index)  # this class has made the initial state, or applied the earlier entries
-        if is_first and self.is_contradicted:
-            self.min_base_index = index
-        if self._unconfirmed:
-            self.contradict(index, self._unconfirmed)
+        if is_first and isinstance(self.trust, Contradicted):
+            self.trust = replace(self.trust, min_base_index=index)
+        if self.trust.unconfirmed:
+            self.contradict(index, self.trust.unconfirmed)

@@ -21,7 +21,8 @@ class AtFence(NamedTuple):
 
     Attributes:
         state, results: see `Digest`.
-        base_index, contradiction, has_disagreed, min_base_index, contradicted_index: see `ReleaseInForce`.
+        base_index, contradiction, min_base_index, contradicted_index: see `Trust`.
+        has_disagreed: see `ReleaseInForce`.
         recorded, replayed: see `Evidence`.
         accepts_loss: whether its setting accept-changes allows a replay to contradict the recorded results.
     """
@@ -45,7 +46,7 @@ class Report(NamedTuple):
         code, label: the replica's own release.
         is_leaving: whether it is about to stop.
         is_offered: whether it has replayed its log, and its release has had its first check; see `Fitness`.
-        is_certain, is_lost: see `ReleaseInForce`.
+        is_certain, is_lost: see `Trust`.
         wants_mark: whether it needs a mark and a seal, because its state is provisional or reads are waiting.
         can_save: whether it can take a snapshot of a certain state.
         objection: why its class could not take the state when it last checked, or "".

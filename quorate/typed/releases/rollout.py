@@ -31,6 +31,8 @@ if TYPE_CHECKING:
     from quorate.raft.node import Node
 
     from ..safety.migration import Migration
+    from ..safety.recorder import Recorder
+    from ..safety.replay_check import ReplayCheck
     from ..safety.unsaveable import Unsaveable
     from .healing import Healing
 
@@ -41,27 +43,22 @@ MAX_LOG_GROWTH = 4  # in snapshot thresholds; a provisional replica cannot take 
 
 
 class Guard(Protocol):
-    """What a `Rollout` needs of the `ReplayCheck`."""
+    """What a `Rollout` needs of the member's `Guards`."""
 
     label: str | None
     oversize: str
     evidence: Evidence
     healing: Healing
     migration: Migration
+    recorder: Recorder
+    replay: ReplayCheck
     unsaveable: Unsaveable
     work: SlicedWork
 
     @property
     def typed(self) -> Any: ...
 
-    @property
-    def accepts_results(self) -> bool: ...
-
     def may_report_class(self) -> bool: ...
-
-    def flush(self) -> None: ...
-
-    def add_notes(self, results: bytes) -> None: ...
 
 
 class Rollout:
@@ -69,7 +66,6 @@ class Rollout:
 
     Attributes:
         open_term: a term in which the node is known to be free to append commands; a shortcut for `may_append`.
-        is_mixed: whether the last plan has named replicas with other code.
         is_replacing: whether a transfer, or the restore that ends it, is in progress.
     """
 
@@ -84,13 +80,11 @@ class Rollout:
     ) -> None:
         node.extensions[ReleaseNote] = self
         self.open_term = 0
-        self.is_mixed = False
         self.is_replacing = False
         self._node = node
         self._guard = guard
         self._typed = guard.typed
         self._release: ReleaseInForce = guard.typed.release
-        self._release.wants_digest = self._wants_digest
         self._scheduler = scheduler
         self._fetch = fetch
         self._reads = reads
@@ -124,7 +118,7 @@ class Rollout:
             return True
         switching = self._begin_switching() if self._last_plan.target else self._current_switching()
         is_fenced = switching is not None and switching.is_fenced()
-        if is_fenced or node.log.readable_index < node.leading.first_index or not self._release.is_authoritative:
+        if is_fenced or node.log.readable_index < node.leading.first_index or not self._release.trust.is_authoritative:
             return False
         self.open_term = node.term
         return True
@@ -137,24 +131,18 @@ class Rollout:
     def check_changes(self, changes: Sequence[Change], now: int) -> None:
         """See `Switching.check_changes`."""
         switching = self._current_switching()
-        if switching is not None and self.is_mixed:
+        if switching is not None and self._plan.others:
             switching.check_changes(changes, now)
 
     def leave(self) -> bool:
         """Announce that this member is stopping; return whether it should wait, because a switch may need its state."""
         self._is_leaving = self._reads.is_leaving = True
         plan = self._current_plan()
-        return self._release.is_authoritative and plan != NO_PLAN and self._node.id not in plan.dismissed
+        return self._release.trust.is_authoritative and plan != NO_PLAN and self._node.id not in plan.dismissed
 
     def stay(self) -> None:
         """Undo `leave`."""
         self._is_leaving = self._reads.is_leaving = False
-
-    def share(self, results: bytes) -> None:
-        """Send the checksums of this leader's latest results to the replicas that have other code."""
-        if self._node.leading is not None:
-            for member, _, _ in self._plan.others:
-                self._send(member, RESULTS, results)
 
     def why_not_started(self) -> str:
         """Return why this member is not ready yet, or "". A rolling deploy waits for that before it moves on."""
@@ -163,7 +151,7 @@ class Rollout:
         if not release.code:
             is_due = self._node.configuration.feature_level >= RELEASE_LEVEL
             return "it waits for the leader to record its release in the log" if is_due else ""
-        if release.is_authoritative:
+        if release.trust.is_authoritative:
             return ""
         if plan.is_switching:
             return f"the switch between releases waits for {plan.waits_for}"
@@ -210,7 +198,7 @@ class Rollout:
             "label": release.label or None,
             "own_code": release.own_code.hex(),
             "own_label": self._guard.label,
-            "provisional": not release.is_certain,
+            "provisional": not release.trust.is_certain,
             "others": {id: {"code": code.hex(), "label": label or None} for id, code, label in plan.others},
             "waits_for": self._waits_for(plan),
             "mixed_s": 0.0 if mixed_ms is None else (self._node.now - mixed_ms) / 1000,
@@ -238,7 +226,7 @@ class Rollout:
             return
         try:
             if note.kind == RESULTS:
-                self._guard.add_notes(note.content)
+                self._guard.recorder.add_shared(note.content)
             elif note.kind == PLAN and node.leading is None:
                 self._follow(reports.decode_plan(note.content), now)
                 self._due_ms = self._due_ms or now
@@ -265,7 +253,7 @@ class Rollout:
         return Plan(self._plan.others, self._plan.sources, waits_for="the new leader", is_switching=True)
 
     def _follow(self, plan: Plan, now: int) -> None:
-        self.is_mixed = bool(plan.others)
+        self._guard.recorder.others = [id for id, _, _ in plan.others]
         self._plan = self._last_plan = plan
         self._plan_term = self._node.term
         self._plan_ms = now
@@ -296,7 +284,7 @@ class Rollout:
         release = self._release
         if self._due_ms is None:
             node = self._node
-            if release.is_authoritative and (node.leading is None or self._described_term == node.term):
+            if release.trust.is_authoritative and (node.leading is None or self._described_term == node.term):
                 return None
             self._due_ms = now
         if not release.code and self._plan is NO_PLAN:
@@ -335,8 +323,8 @@ class Rollout:
         is_owing = node.leading is not None and self._described_term != node.term
         if self._current_plan() == NO_PLAN:
             self._plan = NO_PLAN
-            self.is_mixed = False
-            if release.code and release.is_authoritative and not (self.is_replacing or is_owing):
+            self._guard.recorder.others = ()
+            if release.code and release.trust.is_authoritative and not (self.is_replacing or is_owing):
                 self._due_ms = None
 
     def _owes_description(self) -> bool:
@@ -346,7 +334,7 @@ class Rollout:
         That changes no command's behaviour, so it needs no fence.
         """
         node = self._node
-        if not (self._release.is_authoritative and self._has_applied_term()) or self._described_term == node.term:
+        if not (self._release.trust.is_authoritative and self._has_applied_term()) or self._described_term == node.term:
             return False
         schema = self._typed.schema
         has_schema = schema.schema is not None and not schema.is_lacking
@@ -374,9 +362,9 @@ class Rollout:
             return report
         report = report._replace(
             is_offered=self._guard.may_report_class() and not self._fitness.is_unchecked,
-            is_certain=release.is_certain,
-            is_lost=release.is_lost,
-            wants_mark=not release.is_certain or bool(self._reads.parked),
+            is_certain=release.trust.is_certain,
+            is_lost=release.trust.is_lost,
+            wants_mark=not release.trust.is_certain or bool(self._reads.parked),
             can_save=self._scheduler.can_save(),
         )
         plan = self._current_plan()
@@ -384,7 +372,7 @@ class Rollout:
         if not 0 < plan.fence_index <= applied_index:
             return report
         digest = release.digest_at(plan.fence_index)
-        is_sealed = release.is_certain and 0 < plan.seal_index <= applied_index
+        is_sealed = release.trust.is_certain and 0 < plan.seal_index <= applied_index
         is_checked = not release.is_foreign or self._fitness.seal_index == plan.seal_index
         covered = self._scheduler.covered
         return report._replace(
@@ -403,19 +391,19 @@ class Rollout:
             return report
         release = self._release
         assert release.digest is not None
-        self._guard.flush()
+        self._guard.recorder.flush()
         evidence = self._guard.evidence
         at_fence = AtFence(
             state=release.digest.finish(),
             results=release.digest.results,
-            base_index=release.base_index,
-            contradiction=release.contradiction,
+            base_index=release.trust.base_index,
+            contradiction=release.trust.contradiction,
             has_disagreed=release.has_disagreed,
             recorded=latest(evidence.recorded),
             replayed=latest(evidence.replayed),
-            accepts_loss=self._guard.accepts_results,
-            min_base_index=release.min_base_index,
-            contradicted_index=release.contradicted_index,
+            accepts_loss=self._guard.replay.accepts_results,
+            min_base_index=release.trust.min_base_index,
+            contradicted_index=release.trust.contradicted_index,
         )
         return report._replace(at_fence=at_fence)
 
@@ -433,7 +421,7 @@ class Rollout:
         if switching is not None:
             switching.receive(leader, self._detailed(report), now)
             self._lead(switching, now)
-        elif not self._release.is_authoritative or self._plan != NO_PLAN:
+        elif not self._release.trust.is_authoritative or self._plan != NO_PLAN:
             self._send(leader, REPORT, reports.encode(self._detailed(report)))
 
     def _lead(self, switching: Switching, now: int) -> None:
@@ -479,13 +467,14 @@ class Rollout:
     def _seal_to_take(self) -> int:
         """Return the index of the seal, if the switch is to this replica's code and it has the sealed state; else 0."""
         plan = self._current_plan()
-        has_state = self._release.is_certain and plan.seal_index <= self._node.log.applied_index
+        has_state = self._release.trust.is_certain and plan.seal_index <= self._node.log.applied_index
         return plan.seal_index if has_state and plan.target == self._release.own_code else 0
 
     def _is_unchecked(self) -> bool:
-        return not self._release.is_certain and self._release.contradiction is None
+        return not self._release.trust.is_certain and self._release.trust.contradiction is None
 
-    def _wants_digest(self, index: int) -> bool:
+    def wants_digest(self, index: int) -> bool:
+        """Whether to compute the digest for the `Mark` that is being applied."""
         node = self._node
         is_unchecked = self._is_unchecked()
         is_old = node.log.last_stamp_ms - node.log.stamp_at(index) > MARK_MS + node.config.election_timeout_ms
@@ -534,9 +523,9 @@ class Rollout:
         leadership.
         """
         release = self._release
-        if self._node.role.name == "follower" or release.is_lost or self._saves_by_fetching(self._current_plan()):
+        if self._node.role.name == "follower" or release.trust.is_lost or self._saves_by_fetching(self._current_plan()):
             return False
-        return release.is_certain or release.is_foreign
+        return release.trust.is_certain or release.is_foreign
 
     def _fetch_deadline(self, now: int) -> int | None:
         node = self._node
@@ -554,13 +543,13 @@ class Rollout:
             return None  # an earlier state would be of no use
         if self._is_fetch_harmful():
             return None
-        if self._saves_by_fetching(plan) or (release.is_lost and (plan.fence_index or not release.is_foreign)):
+        if self._saves_by_fetching(plan) or (release.trust.is_lost and (plan.fence_index or not release.is_foreign)):
             return self._fetch_ms + node.config.heartbeat_interval_ms
-        if not (release.is_certain or release.is_foreign or plan.fence_index):
+        if not (release.trust.is_certain or release.is_foreign or plan.fence_index):
             return self._fetch_ms + 2 * MARK_MS  # a leader with a large state logs no seals
         if self._reads.parked:
             return self._fetch_ms + self._fetch_took_ms
-        if release.is_lost or (not self._scheduler.can_save() and self._scheduler.has_grown(MAX_LOG_GROWTH)):
+        if release.trust.is_lost or (not self._scheduler.can_save() and self._scheduler.has_grown(MAX_LOG_GROWTH)):
             is_needed = release.is_foreign and not plan.is_switching
             return self._fetch_ms + max(MARK_MS, FETCH_PAUSE * self._fetch_took_ms) if is_needed else None
         return None
@@ -575,7 +564,7 @@ class Rollout:
             sources = self._sources()
             self.is_replacing = True
             self._fetch_ms = now
-            is_for_disk = self._release.is_certain and self._saves_by_fetching(self._current_plan())
+            is_for_disk = self._release.trust.is_certain and self._saves_by_fetching(self._current_plan())
             self._fetch.begin(sources[self._fetch.failed % len(sources)], now, is_for_disk)
         elif self._fetch.deadline(now) is not None:
             failed = self._fetch.failed

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -21,8 +20,10 @@ from quorate.raft.quorum import reached
 
 from .entries import Mark, Seal, backwards, encode
 from .evidence import contradictions
-from .in_force import Contradiction, ReleaseInForce
+from .in_force import ReleaseInForce
+from .phases import Fence, Fenced, Marked, Open, Phase, Resuming, Sealed, Switched
 from .reports import LIFETIME, NO_PLAN, AtFence, Plan, Report
+from .trust import Contradiction
 
 if TYPE_CHECKING:
     from quorate.raft.leader import Leader
@@ -44,25 +45,6 @@ FENCE_PAUSE = 4  # after a fence has timed out, in multiples of its timeout
 Reports = dict[str, Report]
 
 
-@dataclass
-class Fence:
-    """A switch in progress, and the indexes of its entries.
-
-    Attributes:
-        since_ms: when its timeout started. That restarts while no replica could serve commands anyway.
-        committed_ms: when the leader saw that its mark is committed.
-        digest_ms: how long the leader's digest has taken since then. The timeout grows with it.
-    """
-
-    mark_index: int
-    began_ms: int
-    since_ms: int
-    seal_index: int = 0
-    switch_index: int = 0
-    committed_ms: int | None = None
-    digest_ms: int = 0
-
-
 class Switching:
     """Decides the steps of a rollout, for one leader and one term.
 
@@ -73,7 +55,6 @@ class Switching:
         unsaveable: see `Unsaveable.problem`.
 
     Attributes:
-        fence: while there is one, the leader appends no commands.
         reports: the latest report of each replica that has reported recently, including the leader.
         present_ms: when each replica last said that it is present, but waits for its disk; see `ReleaseNote`.
     """
@@ -90,7 +71,7 @@ class Switching:
         unsaveable: str,
     ) -> None:
         self.leader = leader
-        self.fence: Fence | None = None
+        self.phase: Phase = Resuming() if inherited.target else Open()
         self.reports: Reports = {}
         self.present_ms: dict[str, int] = {}
         self._node = leader.node
@@ -107,7 +88,6 @@ class Switching:
         self._has_fenced = False
         self._fence_timeout_ms = FENCE_TIMEOUT * self._timeout_ms
         self._stall_ms = stall_ms
-        self._is_resuming = bool(inherited.target)  # until the first step
         self._is_unreadable = False  # whether the last seal was of a state that cannot be saved
         self._retry_ms = 0  # no switch begins before this, unless it must
         self._mark_index = 0  # of the mark that is yet to be sealed
@@ -126,12 +106,13 @@ class Switching:
 
     def is_fenced(self) -> bool:
         """Whether the leader must append no commands."""
-        return self.fence is not None or self._is_resuming
+        return not isinstance(self.phase, Open)
 
     def has_work(self) -> bool:
         """Whether applying entries has made the next step possible."""
-        if self.fence is not None:
-            return 0 < self.fence.switch_index <= self._node.log.applied_index
+        phase = self.phase
+        if isinstance(phase, Fenced):
+            return isinstance(phase, Switched) and phase.switch_index <= self._node.log.applied_index
         digest = self._release.digest_at(self._mark_index)
         return digest is not None and digest.state is not None
 
@@ -171,24 +152,23 @@ class Switching:
         """
         self._forget_absent(now)
         self.leader.transfers.unfit = tuple(id for id, each in self.reports.items() if each.code != self._release.code)
-        if self.fence is not None and self.has_work():
-            self.fence = None
+        if isinstance(self.phase, Switched) and self.has_work():
+            self.phase = Open()
             self._transfers = 0
             self._evidence = {}
-        if self._release.is_authoritative and not self._own.is_leaving:
+        if self._release.trust.is_authoritative and not self._own.is_leaving:
             self._served_ms = now
-        if self.fence is not None and self.fence.switch_index:
+        if isinstance(self.phase, Switched):
             return self._plan("its last log entry to commit")
         if self._own.is_lost:
             # A leader cannot replace its state while it leads.
             self._transfer(self.successor() or self._best_of(self._sources()), now)
         target = self._target(now)
-        self._is_resuming = False
         if target:
             return self._plan(self._switch(target, now), target)
-        self.fence = None
+        self.phase = Open()
         self._refusal = ""
-        if not self._release.is_authoritative:
+        if not self._release.trust.is_authoritative:
             self._transfer(self.successor(), now)
             return self._plan("a member with the code in force to lead")
         if all(each.code == self._release.code and each.is_certain for each in self.reports.values()):
@@ -255,7 +235,7 @@ class Switching:
         """Return the replicas that are still worth waiting for."""
         is_risky = any(each.at_fence and each.at_fence.has_disagreed for each in self.reports.values())
         # A replica that has returned in time learns of the leader only from its next heartbeat.
-        is_last_call = self.fence is not None and now - self.fence.began_ms < self._last_call_ms
+        is_last_call = isinstance(self.phase, Fenced) and now - self.phase.fence.began_ms < self._last_call_ms
         awaited = []
         for id in [self._node.id, *other_replicas(self._node)]:
             if id in self.reports and has_answered(self.reports[id]):
@@ -285,14 +265,14 @@ class Switching:
         This may be the code in force itself, if the replicas that have it all lack a certain state.
         """
         majority = self._majority()
-        is_serving = self._release.is_authoritative and not self._own.is_leaving
+        is_serving = self._release.trust.is_authoritative and not self._own.is_leaving
         if is_serving or self._holders():
             # A fence would stop the writes for as long as a replica still replays its log.
             is_offered = all(each.is_offered for each in self.reports.values() if each.code == majority)
             return majority if (is_offered or self.is_fenced()) and now >= self._retry_ms else b""
         if majority:
             return majority
-        may_find_holder = self.fence is None and not self._release.is_authoritative
+        may_find_holder = not (isinstance(self.phase, Fenced) or self._release.trust.is_authoritative)
         if may_find_holder and self._awaited(lambda each: each.is_offered, now):
             return b""
         candidates = self._candidates().values()  # the leader comes first, and wins a tie
@@ -304,36 +284,39 @@ class Switching:
 
     def _switch(self, target: bytes, now: int) -> str:
         """Take the next step towards a code, and return what it waits for."""
-        fence = self.fence
-        if fence is None:
+        phase = self.phase
+        if not isinstance(phase, Marked | Sealed):
+            self.phase = Open()
             self._mark_index = 0
             if index := self._standing_mark() or self._propose(encode(Mark()), now):
-                self.fence = Fence(index, now, now)
+                self.phase = Marked(Fence(index, now, now))
                 self._has_fenced = True
             return "the replicas to apply the commands that came before it"
+        fence = phase.fence
         fenced = {id: each for id, each in self.reports.items() if each.fence_index == fence.mark_index}
-        self._time_digest(fence, now)
+        if isinstance(phase, Marked):
+            self._time_digest(fence, now)
         timeout_ms = self._fence_timeout_ms + FENCE_PASSES * max(fence.digest_ms, self._stall_ms)
         is_late = now - fence.since_ms > timeout_ms
-        if fence.seal_index:
-            waits_for = self._confirm(fence, fenced, target, is_late, now)
+        if isinstance(phase, Sealed):
+            waits_for = self._confirm(phase, fenced, target, is_late, now)
         else:
             waits_for = self._seal(fence, fenced, target, now)
-        if is_late and not (fence.switch_index or self._refusal):
+        if is_late and not (isinstance(self.phase, Switched) or self._refusal):
             logger.warning(
                 "the switch of {} to the next release has timed out, waiting for {}; the leader will try again with a "
                 "longer timeout. If this repeats, run `quorate status`, and look for a replica that is slow or down",
                 self._machine,
                 waits_for,
             )
-            self.fence = None
+            self.phase = Open()
             self._retry_ms = now + FENCE_PAUSE * timeout_ms
             self._fence_timeout_ms += min(self._fence_timeout_ms, MAX_FENCE_STEP * self._timeout_ms)
         return waits_for
 
     def _time_digest(self, fence: Fence, now: int) -> None:
         """Time the leader's digest, so that the fence's timeout can allow for the state's size and the load."""
-        if fence.seal_index or self._own.has_digest or self._node.log.appliable_index < fence.mark_index:
+        if self._own.has_digest or self._node.log.appliable_index < fence.mark_index:
             return
         if fence.committed_ms is None:
             fence.committed_ms = now
@@ -392,8 +375,9 @@ class Switching:
             seal = Seal(fence.mark_index, state.state, state.results, True, fenced[best].code, state.base_index)
         self._refusal = ""
         self._is_unreadable = not seal.state
-        fence.seal_index = self._propose(encode(seal), now)
-        if fence.seal_index and seal.replayed_by:
+        if seal_index := self._propose(encode(seal), now):
+            self.phase = Sealed(fence, seal_index)
+        if seal_index and seal.replayed_by:
             logger.warning(
                 "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them; "
                 "those commands may now have had a different effect, which the recorded results and digests cannot "
@@ -433,11 +417,11 @@ class Switching:
         self._refusal = str(error)
         return None
 
-    def _confirm(self, fence: Fence, fenced: Reports, target: bytes, is_late: bool, now: int) -> str:
+    def _confirm(self, phase: Sealed, fenced: Reports, target: bytes, is_late: bool, now: int) -> str:
         takers = [id for id in self._candidates() if id in fenced and fenced[id].code == target and fenced[id].switch]
         is_unsaveable = is_late and not any(each.can_save or each.is_saved for each in fenced.values())
         is_stuck = is_unsaveable and not takers
-        contradiction = self._release.contradiction
+        contradiction = self._release.trust.contradiction
         self._refusal = str(self._replay_differs(*contradiction)) if is_stuck and contradiction else ""
         if not takers:
             candidates = self._candidates()
@@ -450,7 +434,8 @@ class Switching:
         is_hopeless = self._is_unreadable or is_unsaveable
         if not is_durable and not (is_hopeless and not self._holders()):
             return "a quorum to save the state"
-        fence.switch_index = self._propose(fenced[takers[0]].switch, now)
+        if switch_index := self._propose(fenced[takers[0]].switch, now):
+            self.phase = Switched(phase.fence, phase.seal_index, switch_index)
         if self._must_take_over:
             self._retry_ms = now + FORCED_PAUSE * self._timeout_ms
         return "its last log entry to commit"
@@ -494,8 +479,8 @@ class Switching:
 
     def _plan(self, waits_for: str, target: bytes = b"") -> Plan:
         reports = sorted(self.reports.items())
-        fence = self.fence
-        is_switching = bool(target) or self.is_fenced() or not self._release.is_authoritative
+        phase = self.phase
+        is_switching = bool(target) or self.is_fenced() or not self._release.trust.is_authoritative
         must_stay = is_switching and not self._refusal
         # Once a majority has the new code, keep new members unready until the switch, or the deploy would continue and
         # stop the last holder. The exception is a state that cannot be saved: its fix can take over in no other way.
@@ -508,6 +493,6 @@ class Switching:
             is_switching=is_switching or is_imminent,
             refusal=self._refusal,
             target=target,
-            fence_index=0 if fence is None else fence.mark_index,
-            seal_index=0 if fence is None else fence.seal_index,
+            fence_index=phase.fence.mark_index if isinstance(phase, Fenced) else 0,
+            seal_index=phase.seal_index if isinstance(phase, Sealed | Switched) else 0,
         )

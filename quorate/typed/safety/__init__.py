@@ -22,18 +22,21 @@ A refused class has changed nothing, so the previous release still starts. Read 
     gaps.py            the calls that a class cannot reproduce, because it lacks a part of the code in force
     bytecode.py        which fields a method may use
     fingerprints.py    whether the code has changed; `referents.py` says what each object consists of
-    replay_check.py    the notes, and the check of a replay
+    notebook.py        the file of notes; `recorder.py` fills it
+    foresight.py       how a replay reads the entries before the first schema
+    replay_check.py    the check of a replay against the notes
     second_replay.py   whether a result differs because its command returns the time, or because of an edit
     unsaveable.py      why a replay was needed at all, if a value in the state lets no snapshot succeed
+    trial_snapshots.py finds such a value early, and keeps the feature level from rising
     migration.py       runs `migrate` on a copy, before a version takes effect; `replica_copy.py` makes the copy
     checksums.py       what the members compare, and how one judges itself
     audit.py           replays the log when states differ, because the majority's may be the wrong one
-    spare_work.py      runs the slices of an audit, or of a trial of `migrate`, beside the member's work
+    spares.py          the replicas for an audit, or a trial of `migrate`; `spare_work.py` runs their slices
     schema_file.py     the schema as JSON, so that `quorate check` finds a bad edit before the deploy
 
 The leader's part exchanges messages and proposes entries, so it is in the core, to which schemas and checksums are
 opaque: `raft/members/schema_changes.py` polls the members' classes, and `raft/members/checksum_comparison.py` collects
-their checksums. The core reaches this package through `typed/hooks.py`.
+their checksums. The core reaches this package through `typed/hooks.py`, and `typed/guards.py` builds its parts.
 
 A member without a typed machine loads none of this, so what every member must know is in `actors/`: the errors
 `SchemaDiffers` and `ReplayDiffers`, the losses that a user may accept (`accepted_changes.py`), and the notes' file in

@@ -22,8 +22,8 @@ from quorate.raft.membership import Configuration
 
 from ..snapshots import Rereadable
 from .checksums import difference
-from .second_replay import discard, isolate
 from .spare_work import SpareWork
+from .spares import discard, isolate
 
 if TYPE_CHECKING:
     from quorate.actors.supervision.runner import Slicer

@@ -7,7 +7,7 @@ names. Tables with different layouts come from classes with different fields, so
 from __future__ import annotations
 
 from binascii import crc32
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 import msgpack
@@ -22,7 +22,8 @@ from ..packing import pack, unpack
 from ..snapshots import ALARMS, LINKED, ROWS, Continuation
 
 if TYPE_CHECKING:
-    from quorate.raft.machines.protocols import ReplicatedRelease
+    from quorate.raft.machines.protocols import DigestRecorder, Healer, ReplicatedRelease
+    from quorate.raft.machines.session_table import SessionTable
 
 MAX_WARNINGS = 100
 DOUBT_PAUSE_MS = 60_000
@@ -45,7 +46,7 @@ class Checksums:
         results: a rolling checksum of each command's results.
         entry: the entry that is being applied.
         command: the name of the last command; cheaper than reading it from the request.
-        outcomes: the index, term and checksum of each command, until a `ReplayCheck` takes them; None without one. The
+        outcomes: the index, term and checksum of each command, until a `Recorder` takes them; None without one. The
             list is flat, because a tuple for each command would keep the garbage collector busy.
         has_news: whether a command was applied since the last comparison.
         has_run: whether a command or an alarm has run since `IdleSnapshots` last looked.
@@ -55,15 +56,18 @@ class Checksums:
         audited: the index and table of the comparison that an `Audit` is to check, until a majority agrees.
         answered_index: the last entry whose result this replica has given to a caller.
         is_outvoted: whether a majority has contradicted results that callers got from this replica.
-        heal: called with the index and a description of a difference; see `Healing.begin`.
-        replies: returns the sessions' snapshot, given a function that converts each reply that is kept for retries.
+        is_judged: whether verdicts bind this replica. They do not bind a spare one, nor that of an offline tool.
+        healer, recorder: those of the member, if this is its own replica.
+        sessions: has the replies that are kept for retries; None if the machine is called directly.
     """
 
     def __init__(self, machine: str, release: ReplicatedRelease) -> None:
         self.answered_index = 0
         self.is_outvoted = False
-        self.heal: Callable[[int, str], bool] = lambda index, where: False
-        self.replies: Callable[[Callable[[bytes], bytes]], Iterable[bytes]] = lambda convert: ()
+        self.is_judged = True
+        self.healer: Healer | None = None
+        self.recorder: DigestRecorder | None = None
+        self.sessions: SessionTable | None = None
         self._release = release
         self._outvoted_index = 0
         self._previous_index = 0  # of the comparison of results before the last
@@ -97,7 +101,7 @@ class Checksums:
     def check_results(self, index: int) -> None:
         """Capture the results so far, for a comparison."""
         self.has_news = False
-        if self._release.is_certain:
+        if self._release.trust.is_certain:
             self._previous_index, _ = self.tables.get(RESULTS, (0, b""))
             self._publish(RESULTS, index, self.results_table())
 
@@ -111,7 +115,7 @@ class Checksums:
         It covers the message of a refusal too, whereas `results` covers only its code.
         """
         checksum = 0
-        for chunk in self.replies(comparable):
+        for chunk in () if self.sessions is None else self.sessions.snapshot(comparable):
             checksum = crc32(chunk, checksum)
             pause()
         return checksum.to_bytes(4)
@@ -142,6 +146,8 @@ class Checksums:
         Raises:
             StateDiffers: this replica differs from the majority, and must stop.
         """
+        if not self.is_judged:
+            return False
         verdict = kind, index, has_majority, table
         is_binding = kind != AUDIT
         if not is_binding:
@@ -162,11 +168,11 @@ class Checksums:
         if kind == RESULTS and self._release.code:
             self._judge_results(has_majority, where if own_index == index else "")
             return False
-        if is_binding and has_majority and where and own_index == index and self._release.is_certain:
+        if is_binding and has_majority and where and own_index == index and self._release.trust.is_certain:
             # If callers got results from this replica that the majority contradicts, stop rather than heal. Healing
             # would discard the only state that matches those results.
             may_heal = self._release.code and not self.is_outvoted
-            if not (may_heal and self.heal(index, where)):
+            if not (may_heal and self.healer is not None and self.healer.begin(index, where)):
                 raise StateDiffers(index, where)
         if has_majority and (own_index, own) == (index, table) and index >= self._outvoted_index:
             self.is_outvoted = False  # the states agree, so only a time or a random value in a result differed

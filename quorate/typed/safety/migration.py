@@ -103,14 +103,12 @@ class Migration:
 
     Args:
         make_spare: returns a replica that has applied nothing, and that reads the log as `sessions` does.
-
-    Attributes:
-        work: runs jobs in slices. The actor owns it, and sets this attribute.
     """
 
-    work: SlicedWork
-
-    def __init__(self, node: Node, sessions: SessionMachine, make_spare: Callable[[], SnapshotSessionMachine]) -> None:
+    def __init__(
+        self, node: Node, sessions: SessionMachine, make_spare: Callable[[], SnapshotSessionMachine], work: SlicedWork
+    ) -> None:
+        self._work = work
         self._node = node
         self._sessions = sessions
         self._make_spare = make_spare
@@ -155,7 +153,7 @@ class Migration:
         """
         assert self._sessions.typed is not None
         release = self._sessions.typed.release
-        if not self._needs_trial() or release.is_lost:
+        if not self._needs_trial() or release.trust.is_lost:
             return ""
         copy = self._copy()
         try:
@@ -164,7 +162,7 @@ class Migration:
             problem = migration_problem(copy.replica) if _is_usable(copy) else ""
         finally:
             copy.discard()
-        if problem and self._sessions.typed.release.is_lost:
+        if problem and self._sessions.typed.release.trust.is_lost:
             return ""  # the state was contradicted during a pause
         self._is_tried = True
         return problem
@@ -216,13 +214,13 @@ class Migration:
     def _ready_trial(self, now: int) -> _Trial | None:
         """Begin or continue the leader's trial, and return it if its copy has caught up."""
         if self._trial is None:
-            if self.work.is_busy or self._spare_work.is_busy:
+            if self._work.is_busy or self._spare_work.is_busy:
                 return None
             self._trial = _Trial(self._copy(), self._node.term, now, now)
-            self.work.begin(self._trial.copy.capture)
+            self._work.begin(self._trial.copy.capture)
         self._trial.asked_ms = now
         self.settle(now)
-        return None if self.work.is_busy or self._spare_work.is_busy else self._trial
+        return None if self._work.is_busy or self._spare_work.is_busy else self._trial
 
     def _rehearse(self, copy: ReplicaCopy, clock: Clock, commands: Sequence[bytes], now: int) -> str:
         """Apply the rest of the log and then `commands` to the copy; return why that fails, or "".
@@ -257,7 +255,7 @@ class Migration:
     def _end_trial(self) -> None:
         self._spare_work.cancel()
         if self._trial is not None:
-            self._spare_work.begin(self._trial.copy.discard, self.work.slicer)
+            self._spare_work.begin(self._trial.copy.discard, self._work.slicer)
             self._trial = None
 
     def close(self) -> None:
@@ -284,7 +282,7 @@ class Migration:
     def settle(self, now: int) -> None:
         """Work on the leader's copy for one slice."""
         if not self._spare_work.is_busy and self._trial is not None and self._trial.copy.is_behind:
-            self._spare_work.begin(self._trial.copy.catch_up, self.work.slicer)
+            self._spare_work.begin(self._trial.copy.catch_up, self._work.slicer)
         self._spare_work.advance(now)
 
     def _follow(self, now: int) -> None:
@@ -293,7 +291,7 @@ class Migration:
         if trial is None:
             return
         assert self._sessions.typed is not None
-        may_decide = self._node.leads(trial.term) and self._sessions.typed.release.is_authoritative
+        may_decide = self._node.leads(trial.term) and self._sessions.typed.release.trust.is_authoritative
         if may_decide and now - trial.asked_ms <= 2 * MAX_PAUSE * self._timeout_ms:
             trial.copy.collect(self._node.log.applied_index)
         else:

@@ -11,7 +11,7 @@ from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.log import Log
 from quorate.raft.machines.sessions import SnapshotSessionMachine
 
-from .second_replay import discard, isolate
+from .spares import discard, isolate
 
 
 class ReplicaCopy:

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.slices import pause
 from quorate.raft.entries import Entry
-from quorate.raft.machines.kv import tables_of
 from quorate.raft.machines.protocols import TypedMachine
 from quorate.raft.machines.sessions import SnapshotSessionMachine
+
+from .spares import discard, isolate
 
 
 class Outcome(NamedTuple):
@@ -94,25 +94,6 @@ class SecondReplay:
             spare.restore(self._snapshot)
             self._snapshot = []
         return spare
-
-
-def isolate(spare: SnapshotSessionMachine) -> None:
-    """Leave it to the member's own replica to log failures, and to take part in the comparisons between members."""
-    typed = _typed(spare)
-    typed.silence()
-    typed.checksums.judge = lambda *verdict: False  # type: ignore[method-assign]
-    spare.state.is_outdated = lambda index, stamp_ms: True
-
-
-def discard(spare: SnapshotSessionMachine) -> None:
-    """Free a spare replica's state and store, in slices."""
-    try:
-        _typed(spare).discard()
-    finally:
-        if spare.side is not None and spare.side.is_used:
-            tables = tables_of(spare.side.store)
-            spare.side.restore(None)
-            dispose(tables)
 
 
 def _typed(spare: SnapshotSessionMachine) -> TypedMachine:

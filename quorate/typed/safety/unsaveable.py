@@ -7,8 +7,9 @@ value, so only a note of the previous release can tell it the cause.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING
+
+from .notebook import UNSAVEABLE, Notebook
 
 if TYPE_CHECKING:
     from quorate.raft.node import Node
@@ -17,18 +18,14 @@ _INDEX_BYTES = 8
 
 
 class Unsaveable:
-    """The note: the index at which a snapshot has failed, and the error's `public_text`.
+    """The note: the index at which a snapshot has failed, and the error's `public_text`."""
 
-    Args:
-        note: the last one that was written, or b"".
-        write: stores a new one.
-    """
-
-    def __init__(self, node: Node, note: bytes, write: Callable[[bytes], None]) -> None:
+    def __init__(self, node: Node, notebook: Notebook) -> None:
+        note = notebook.get(UNSAVEABLE) or b""
         self._node = node
         self._index = int.from_bytes(note[:_INDEX_BYTES])
         self._text = note[_INDEX_BYTES:].decode()
-        self._write = write
+        self._notebook = notebook
 
     @property
     def problem(self) -> str:
@@ -42,4 +39,4 @@ class Unsaveable:
         if text and text != self.problem:
             self._index = self._node.log.applied_index
             self._text = text
-            self._write(self._index.to_bytes(_INDEX_BYTES) + text.encode())
+            self._notebook.put(UNSAVEABLE, self._index.to_bytes(_INDEX_BYTES) + text.encode())

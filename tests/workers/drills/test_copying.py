@@ -269,7 +269,7 @@ def test_copies_follow_a_provisional_state_and_its_replacement(seed):
             stage.write(reader, at_most=1)
         second.holder.kill()
         stage.ready(stage.start(Doubling, second))
-        stage.until("the switch", lambda: canary.host.machine.typed.release.is_authoritative, 10)
+        stage.until("the switch", lambda: canary.host.machine.typed.release.trust.is_authoritative, 10)
         stage.run(2 * REPORT_S)
         for reader in readers:
             stage.copied(reader)

@@ -1,0 +1,111 @@
+"""Notes what a replica's entries did, and passes that on to the replicas with other code (contract T5)."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from quorate.raft.members.releases import RESULTS, ReleaseNote
+
+from .notebook import CODE, DIGEST, ENTRY, OUTCOME, SCHEMA
+
+if TYPE_CHECKING:
+    from quorate.raft.machines.protocols import TypedMachine
+    from quorate.raft.node import Node
+
+    from ..releases.evidence import Evidence, Outcome
+    from .notebook import Notebook
+    from .replay_check import ReplayCheck
+
+FLUSH_MS = 50  # until an outcome that no caller waits for is written
+
+
+class Recorder:
+    """Takes the outcomes from `Checksums.outcomes`. It is a duty; see `raft.driver.log_timer`.
+
+    Attributes:
+        others: the replicas whose code is not in force, as far as the `Rollout` knows.
+    """
+
+    def __init__(
+        self, node: Node, typed: TypedMachine, notebook: Notebook, evidence: Evidence, replay: ReplayCheck
+    ) -> None:
+        assert typed.checksums.outcomes is not None
+        self.others: Sequence[str] = ()
+        self._node = node
+        self._typed = typed
+        self._release = typed.release
+        self._unwritten = typed.checksums.outcomes
+        self._notebook = notebook
+        self._evidence = evidence
+        self._replay = replay
+        self._generation = -1  # of the noted schema
+        self._flush_ms: int | None = None
+
+    def flush(self) -> None:
+        """Write the outcomes so far. The leader does this before it answers their callers."""
+        self._flush_ms = None
+        if self._typed.schema.generation != self._generation and self._replay.is_verified():
+            self._generation = self._typed.schema.generation
+            self._notebook.put(CODE, self._replay.fingerprint)
+            self._notebook.put(SCHEMA, self._typed.saved_schema())
+        unwritten = self._unwritten
+        if not self._release.trust.is_certain:
+            self._compare_provisional()
+        if not unwritten:
+            return
+        packed = struct.pack(f"<{len(unwritten)}Q", *unwritten)
+        if not self._replay.has_skipped:  # a note would vouch for the skipped entry
+            self._notebook.add_outcomes(packed, unwritten[-3])
+        if self.others:
+            self._share(packed)
+        unwritten.clear()
+
+    def _compare_provisional(self) -> None:
+        """Move the provisional outcomes from the queue to the `Evidence`. Only certain ones may be noted."""
+        flat = self._unwritten
+        outcomes: list[Outcome] = list(zip(flat[::3], flat[1::3], flat[2::3], strict=True))
+        base_index = self._release.trust.base_index
+        flat[:] = [number for each in outcomes if each[0] <= base_index for number in each]
+        self._evidence.add_replayed(each for each in outcomes if each[0] > base_index)
+
+    def _share(self, packed: bytes) -> None:
+        node = self._node
+        if node.leading is not None:
+            for member in self.others:
+                if member != node.id:
+                    node.outbox.send_in_term(member, ReleaseNote(node.id, node.term, RESULTS, packed))
+
+    def add_shared(self, packed: bytes) -> None:
+        """Note the outcomes that the leader has sent, and compare them with this replica's."""
+        if not packed or len(packed) % OUTCOME.size:
+            raise ValueError("expected one or more (index, term, checksum) records")
+        outcomes = list(OUTCOME.iter_unpack(packed))
+        self._evidence.add_recorded(outcomes)
+        self._notebook.add_outcomes(packed, outcomes[-1][0])
+
+    def note_digest(self, index: int, table: bytes) -> None:
+        """Note the table of the fields at a comparison."""
+        term = self._node.log.term_at(index)
+        if term is not None and self._replay.is_verified() and not self._replay.has_skipped:
+            self._notebook.put(DIGEST, ENTRY.pack(index, term) + table)
+
+    # As a duty
+
+    def deadline(self, now: int) -> int | None:
+        """Return when to write the outcomes."""
+        if self._flush_ms is None and self._unwritten:
+            self._flush_ms = now + FLUSH_MS
+        if not self._replay.is_replaying:
+            newest = self._node.snapshots.newest
+            if newest is not None and newest.index > self._notebook.covered:
+                self._notebook.trim(newest.index)
+            if self._typed.schema.generation != self._generation:
+                self.flush()
+        return self._flush_ms
+
+    def settle(self, now: int) -> None:
+        """Write the outcomes, if that is due."""
+        if self._flush_ms is not None and self._flush_ms <= now:
+            self.flush()
