@@ -7,6 +7,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 
 from quorate.raft.driver.idle_snapshots import IdleSnapshots
+from quorate.raft.machines import state_digest
 from tests import board_code  # noqa: F401
 from tests.micropython.interpreters import any_micropython, micropython
 from tests.support.mounts import namespace
@@ -26,6 +27,12 @@ settings.register_profile("hunt", settings.default, phases=[Phase.explicit, Phas
 def no_idle_snapshots(monkeypatch):
     """For a test that needs a replay: the typed machines of this process take no snapshot when their writes pause."""
     monkeypatch.setattr(IdleSnapshots, "is_enabled", False)
+
+
+@pytest.fixture
+def frequent_comparisons(monkeypatch):
+    """The members that this process starts compare their states a second after a write, instead of a minute."""
+    monkeypatch.setattr(state_digest, "EVERY_MS", 1000)
 
 
 def pytest_configure():

@@ -10,7 +10,7 @@ from quorate.actors.storage.policy import NEVER
 from quorate.raft.errors import MachineDiffers
 from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.machines.session_commands import plain
-from quorate.raft.members.checksum_comparison import CHECK_MS, ChecksumReport
+from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.transport_sim.faults.fault_profile import FaultProfile
 from quorate.transport_sim.faults.injector import Injector
 from quorate.transport_sim.faults.rolling import RollingRestart
@@ -44,7 +44,7 @@ OUTDATED_SHARE = 0.4  # of these runs, in which hosts begin with the previous re
 UPGRADE_SHARE = 0.6  # of the deploys on such a host, which also bring the current one
 WARM_SHARE = 0.85
 MAX_WARM_UP_US = 4_000_000
-DETECTION_CHECKS = 10  # allows for an election
+DETECTION_S = 10  # allows for an election
 PAUSE_US = 400_000  # maximum time between two deploys
 MAX_MISTAKE_US = 1_500_000  # until an edited class that keeps running is rolled back
 RENT_PAUSE_US = 30_000
@@ -145,15 +145,18 @@ class Deploys:
         )
 
     def diverge(self, members: list[Host]) -> None:
-        """Make one replica compute other results; a member must soon heal, stop or be unready. This ends the run."""
+        """Corrupt one replica's state; a member must soon heal, stop or be unready. This ends the run."""
         cluster, full = self._cluster, [host for host in members if host.replay is not None]
         victim = self._rng.pick(full)
         cluster.allow_divergence(victim)
+        for host in full:
+            assert host.sessions is not None
+            host.sessions.state.every_ms = host.sessions.state.every_ms or 1000
         restores = victim.machine.inner._inside.release.restores
 
         def check_blame(host: Host) -> None:
             listed = getattr(host.node.extensions.get(ChecksumReport), "diverged", ())
-            # Without a majority, a corrupt leader goes by its own results.
+            # Without a majority, a corrupt leader goes by its own state.
             if host is not victim and (healthy := sorted({*listed} - {victim.id})):
                 raise InvariantError("M16", f"{host.id} lists healthy members as diverged: {healthy}")
 
@@ -165,13 +168,13 @@ class Deploys:
             release = victim.machine.inner._inside.release
             return bool(release.trust.is_certain and release.restores > restores)
 
-        for _ in range(DETECTION_CHECKS):
+        for _ in range(DETECTION_S):
             victim.machine.inner.cents += 100
             victim.machine.captures.note_corruption()
             self._pay()
-            if cluster.scheduler.run_until(cluster.scheduler.now_us + CHECK_MS * 1000, is_noticed):
+            if cluster.scheduler.run_until(cluster.scheduler.now_us + 1_000_000, is_noticed):
                 return
-        raise InvariantError("M16", f"{victim.id} computes other results than the other members, and nobody notices")
+        raise InvariantError("M16", f"the state of {victim.id} differs from the others', and nobody notices")
 
     def _pay(self) -> None:
         self.renter.propose(First._typed.calls["add"].encode((1,), {}))

@@ -146,7 +146,6 @@ class Guards(CheckedMachine):
         self.recorder = checksums.recorder = Recorder(node, self.typed, self.notebook, self.evidence, self.replay)
         self.healing = Healing(node, cast("SnapshotSessionMachine", sessions), notes, self.replay)
         checksums.healer = self.healing
-        checksums.is_outvoted = self.notebook.get(notebook.OUTVOTED) is not None
 
     def join(
         self,
@@ -200,7 +199,7 @@ class Guards(CheckedMachine):
 
     def forget(self) -> None:
         """Drop the notes, because the member has diverged, and stops."""
-        self.notebook.abandon(self.typed.checksums.is_outvoted)
+        self.notebook.abandon()
 
     # Snapshots
 
@@ -278,7 +277,7 @@ class Guards(CheckedMachine):
 
     def why_not_ready(self) -> str:
         """Return why the machine keeps this member from being ready, or ""."""
-        if where := next(filter(None, self.typed.checksums.disputes.values()), ""):
+        if where := self.typed.checksums.dispute:
             return f"it has diverged from the leader in {where}; see Diverged replicas in docs/runbook.md"
         why = self.refusal or ("" if self._release.was_ready else self._why_not_started())
         self._release.was_ready |= not why

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
-from quorate.raft.members.checksum_comparison import STATE
 
 from . import answers
 from .encoding import LEVEL, Unacceptable
@@ -172,14 +171,6 @@ class Hooks:
         skipped, self._replica.skipped = self._replica.skipped, ""
         return skipped
 
-    def check_results(self, index: int) -> None:
-        """Apply a `CHECK` entry, which has the replicas compare the checksums of their results.
-
-        A class that lacks a part of the state may encode results differently, so it does not take part.
-        """
-        if not self.schema.is_lacking:
-            self.checksums.check_results(index)
-
     def finish_digest(self, index: int, digest: int) -> None:
         """Note the table of the fields in the last `comparable`, and offer it for comparison if there is a schema."""
         table = state_table(digest, self._fields)
@@ -200,7 +191,7 @@ class Hooks:
 
     def state_difference(self, table: bytes) -> str:
         """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
-        return difference(STATE, self.fields_table(), table, other="")
+        return difference(self.fields_table(), table, other="")
 
     def is_verdict(self, command: str, checksum: int) -> bool:
         """Whether a result may be the command's report on whether it has changed anything.

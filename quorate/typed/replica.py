@@ -149,7 +149,7 @@ class Replica:
             checksums.outcomes += entry.index, entry.term, crc32(outcome)
         if self.release.is_foreign:
             self._note_foreign_call(name)
-        checksums.has_news = checksums.has_run = self.has_history = True
+        checksums.has_run = self.has_history = True
         return answer
 
     def _note_foreign_code(self) -> None:

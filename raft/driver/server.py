@@ -190,7 +190,6 @@ class TypedActor(SharingActor):
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
     __slots__ = (
         "_audit",
-        "_checksums",
         "_in_force",
         "_rollout",
         "_source",
@@ -224,7 +223,6 @@ class TypedActor(SharingActor):
         fetch = StateFetch(node, snapshots, self._restore_fetched)
         self._source = StateSource(node, ports[3], snapshots)
         self._in_force = sessions.typed.release
-        self._checksums = sessions.typed.checksums
         machine.join(self.work, snapshots, fetch, reads, lambda: comparison.diverged, ports[3].read_snapshot)
         self._rollout = machine.rollout
         self._audit = machine.audit
@@ -358,7 +356,6 @@ class TypedActor(SharingActor):
             return
         if self._machine.recorder.others:
             self._transport.send(self.node.outbox.take())  # the checksums must not die with this member
-        self._checksums.answered_index = first + len(answers) - 1
         super()._settle(first, answers)
 
     def _on_transfer_leadership(self, message, now: int) -> None:

@@ -257,14 +257,11 @@ class ResultChecksums(Protocol):
     command: str
     results: dict[str, int]
     outcomes: list[int] | None
-    has_news: bool
     has_run: bool
     tables: dict[int, tuple[int, bytes]]
     unreported: list[int]
-    disputes: dict[int, str]
+    dispute: str | None
     audited: tuple[int, bytes] | None
-    answered_index: int
-    is_outvoted: bool
     is_judged: bool
     healer: Healer | None
     recorder: DigestRecorder | None
@@ -274,9 +271,7 @@ class ResultChecksums(Protocol):
 
     def report_replay(self, index: int, table: bytes) -> None: ...
 
-    def take_doubt(self) -> bool: ...
-
-    def report(self, kind: int, members: Iterable[str], one: bytes, other: bytes) -> None: ...
+    def report(self, members: Iterable[str], one: bytes, other: bytes) -> None: ...
 
 
 class ReplicatedRelease(Protocol):
@@ -367,8 +362,6 @@ class TypedMachine(Protocol):
     def discard(self) -> None: ...
 
     # Comparing replicas
-
-    def check_results(self, index: int) -> None: ...
 
     def comparable(self) -> tuple[int, Iterable[bytes]]: ...
 

@@ -15,9 +15,10 @@
 - `STORE`, `STORE_SESSION`: like `PLAIN` and `SESSION`, but the command is for the store beside the state machine (see
   `side_store.py`). A session may have commands of both kinds.
 - `TOKENS`: revokes, reinstates or lists client tokens, from feature level 5 on; `revocations.py` decodes it.
-- `SCHEMA`, `CLOCK`, `CHECK`, `VERDICT`: proposed by the leader for a typed machine; see `schema_changes.py`,
+- `SCHEMA`, `CLOCK`, `VERDICT`: proposed by the leader for a typed machine; see `schema_changes.py`,
   `wall_clock.py` and `checksum_comparison.py` in `raft/members`. For any other machine they are invalid.
-- `RELEASE`: likewise, from feature level 7 on; see `quorate.typed.releases.entries`.
+- `CHECK`: has no effect on a typed machine, and is invalid for any other. Leaders up to 0.4.0 propose it.
+- `RELEASE`: for a typed machine, from feature level 7 on; see `quorate.typed.releases.entries`.
 - `QUOTA`: limits a typed machine's state, from feature level 7 on; see `machine_quota.py`.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
@@ -152,11 +153,6 @@ def set_schema(payload: bytes) -> bytes:
 def set_clock(wall_ms: int, seed: bytes) -> bytes:
     """Encode a command that ties log time to the wall clock, in milliseconds since 1970, and seeds random values."""
     return b"\x0e" + wall_ms.to_bytes(6, "big") + seed
-
-
-def check() -> bytes:
-    """Encode a command that makes all members compare their results."""
-    return b"\x0f"
 
 
 def verdict(kind: int, index: int, has_majority: bool, table: bytes) -> bytes:

@@ -16,7 +16,6 @@ from .kv import DONE, KeyValue, Result
 from .kv_commands import put_in
 from .machine_version import MachineVersion
 from .session_commands import (
-    CHECK,
     CLOCK,
     CLOSE,
     CLOSING_LEVEL,
@@ -38,6 +37,7 @@ from .session_commands import (
     STORE_LEVEL,
     STORE_SESSION,
     TYPED_KINDS,
+    VERDICT,
     StoreBytes,
     decode,
     numbers_in,
@@ -396,8 +396,6 @@ class SessionMachine:
             return self.version.agree(entry.index, command.payload)
         if level < MACHINE_LEVEL:
             raise ValueError(f"this needs feature level {MACHINE_LEVEL}")
-        if command.kind == COMPARE and self.typed is not None and self.compares_checksums:
-            self.typed.check_results(entry.index)
         if command.kind == EXPECT:
             self.state.expect(int.from_bytes(command.payload[:8], "big"), int.from_bytes(command.payload[8:], "big"))
         elif self.state.is_outdated(entry.index, entry.stamp_ms):
@@ -437,14 +435,9 @@ class SessionMachine:
         if kind == SCHEMA:
             needs_snapshot = self.typed.change_schema(payload)
             self.state.suspect(index)  # a comparison that spans the change proves nothing
-        elif kind == CHECK:
-            self.typed.check_results(index)
-        elif kind != CLOCK and len(payload) > 10:
+        elif kind == VERDICT and len(payload) > 10:
             at = int.from_bytes(payload[1:9], "big")
             needs_snapshot = self.typed.checksums.judge(payload[0], at, payload[9] == 1, payload[10:])
-            if self.typed.checksums.take_doubt():
-                self.state.suspect(index)
-                self.state.is_urgent = True
         if needs_snapshot:
             self.version.raised_index = index  # new members must get a snapshot instead of the earlier entries
         return Reply(APPLIED)

@@ -46,7 +46,6 @@ class StateDigest:
         is_outdated: returns whether the comparison at a given entry and log time is too old to be worth computing.
         typed: the machine, if it is typed. Each exception that it catches calls for a comparison.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
-        is_urgent: whether that comparison is worth a slow snapshot, because results have differed.
         wants_snapshot: whether a snapshot is needed so that the next start does not replay the entries applied so far.
         diverged: the members whose digests differed while this member was leader.
     """
@@ -63,7 +62,6 @@ class StateDigest:
         self.is_outdated: Callable[[int, int], bool] = lambda index, stamp_ms: False
         self.typed: TypedMachine | None = None
         self.suspect_index: int | None = None
-        self.is_urgent = False
         self.wants_snapshot = False
         self.diverged: tuple[str, ...] = ()
         self._layout: int | None = None
@@ -107,7 +105,6 @@ class StateDigest:
         self.size_factor = 1
         if self.suspect_index is not None and index > self.suspect_index:
             self.suspect_index = None
-            self.is_urgent = False
         if self._snapshot is not None:
             try:
                 self._layout, content = (None, self._snapshot()) if comparable is None else comparable()

@@ -1,9 +1,8 @@
-"""How the replicas of a typed machine compare their results and their fields, from `SCHEMA_LEVEL` on (contract M16).
+"""How the replicas of a typed machine compare their fields, from `SCHEMA_LEVEL` on (contract M16).
 
-At a `CHECK` entry, a second after a command, each member reports a *table* with a checksum for each command. At a
-`COMPARE` entry (see `state_comparison.py`) it also reports one with a checksum for each field. If they differ, the
-leader logs a `VERDICT` with the majority's table, or else with its own, and each member judges itself by it.
-`quorate.typed.safety.checksums` makes the tables, and judges.
+At a `COMPARE` entry (see `state_comparison.py`), each member reports a *table* with a checksum for each field. If they
+differ, the leader logs a `VERDICT` with the majority's table, or else with its own, and each member judges itself by
+it. `quorate.typed.safety.checksums` makes the tables, and judges.
 
 A member that differs from such a majority gives its state up, although code outside a command may have changed the
 others alike. So from `TRANSACTION_LEVEL` on, an *audit* comes first. The leader logs a verdict of the kind `AUDIT`,
@@ -13,7 +12,7 @@ which binds nobody. Unless it says that the states agree, each member replays it
 
 from ..errors import ProposalRefused
 from ..features import TRANSACTION_LEVEL
-from ..machines.session_commands import check, verdict
+from ..machines.session_commands import verdict
 from ..messages import Message, is_number
 
 TYPE_CHECKING = False
@@ -21,9 +20,8 @@ if TYPE_CHECKING:
     from ..machines.sessions import SessionMachine
     from ..node import Node
 
-RESULTS, STATE, AUDIT = KINDS = (0, 1, 2)
+RESULTS, STATE, AUDIT = KINDS = (0, 1, 2)  # only releases up to 0.4.0 report `RESULTS`, or log verdicts on them
 LAYOUT_BYTES = 2  # begin a table; tables with different layouts cannot be compared
-CHECK_MS = 1000
 AUDIT_TIMEOUT = 2  # in election timeouts, until a later comparison may replace an audit; it doubles each time
 
 
@@ -46,7 +44,7 @@ class ChecksumReport(Message):
 
 
 class _Tally:
-    """The reports of one kind for the latest comparison."""
+    """The reports for the latest comparison."""
 
     def __init__(self) -> None:
         self.index = 0
@@ -108,34 +106,20 @@ class ChecksumComparison:
         self._node = node
         self._machine = machine
         self._checksums = machine.typed.checksums
-        self._release = machine.typed.release
-        self._tallies = [_Tally(), _Tally()]  # of results, and of states
+        self._tally = _Tally()
         self._audit: "_Audit | None" = None  # the last one that this member has asked for
-        self._doubted_index = 0  # where results last differed, until the next verdict on the states
-        self._term = 0  # the last term in which this leader proposed a check
-        self._due_ms: "int | None" = None
 
     @property
     def diverged(self) -> "list[str]":
         """The members that differed in their last comparison, as far as this node has seen as leader."""
-        return self._tallies[RESULTS].diverged + self._tallies[STATE].diverged
+        return self._tally.diverged
 
     def deadline(self, now: int) -> "int | None":
-        """Return when to send a report or to propose a check; None if nothing is due."""
-        node, checksums = self._node, self._checksums
-        if checksums.unreported:
-            return now
-        if node.leading is None:
-            self._due_ms = None
-        elif self._due_ms is None and (checksums.has_news or (self._term != node.term and checksums.results)):
-            if self._machine.compares_checksums and len(self._full_members()) > 1:
-                self._due_ms = now + CHECK_MS
-            else:
-                checksums.has_news, self._term = False, node.term
-        return self._due_ms
+        """Return when to send a report; None if nothing is due."""
+        return now if self._checksums.unreported else None
 
     def settle(self, now: int) -> None:
-        """Send the reports, and propose the check that is due."""
+        """Send the reports."""
         node, checksums = self._node, self._checksums
         while checksums.unreported:
             kind = checksums.unreported.pop()
@@ -144,23 +128,22 @@ class ChecksumComparison:
                 self.on_checksum_report(report, now)
             elif node.role.leader is not None:
                 node.outbox.send_in_term(node.role.leader, report)
-        if self._due_ms is not None and self._due_ms <= now:
-            self._due_ms = now + CHECK_MS
-            if self._propose(check(), now):
-                checksums.has_news, self._term, self._due_ms = False, node.term, None
 
     def on_checksum_report(self, report: ChecksumReport, now: int) -> None:
         """Record a member's table, and propose a verdict if the tables for that index call for one."""
-        if report.kind == AUDIT:
+        if report.kind == STATE:
+            self._on_state(report, now)
+        elif report.kind == AUDIT:
             self._on_replay(report, now)
-            return
-        node, tally, kind = self._node, self._tallies[report.kind], report.kind
+
+    def _on_state(self, report: ChecksumReport, now: int) -> None:
+        node, tally = self._node, self._tally
         if node.leading is None or report.index < tally.index:
             return
         if report.index > tally.index:
             tally.index, tally.tables, tally.verdict = report.index, {}, b""
         tally.tables[report.sender] = report.table
-        audit = self._current_audit() if kind == STATE else None
+        audit = self._current_audit()
         if audit is not None and audit.index == tally.index and audit.is_decided:
             return
         full = self._full_members()
@@ -175,19 +158,14 @@ class ChecksumComparison:
                 return
             usual = tally.tables[node.id]
         differing = [one for one in reported if _differ(tally.tables[one], usual)]
-        # With a release in force, only the states decide: a command may merely return the time.
-        diverged = [] if kind == RESULTS and self._release.code else differing
-        if any(one not in tally.diverged for one in diverged):
-            self._checksums.report(kind, diverged, usual, tally.tables[diverged[0]])
-        tally.diverged = [one for one in full if one in diverged or (one in tally.diverged and one not in reported)]
-        if kind == RESULTS and differing and self._release.code:
-            self._doubted_index = tally.index
-        # Even states that agree get a verdict after results have differed: it clears the members that were outvoted.
-        is_awaited = kind in self._checksums.disputes or (kind == STATE and 0 < self._doubted_index <= tally.index)
+        if any(one not in tally.diverged for one in differing):
+            self._checksums.report(differing, usual, tally.tables[differing[0]])
+        tally.diverged = [one for one in full if one in differing or (one in tally.diverged and one not in reported)]
+        is_awaited = self._checksums.dispute is not None
         is_auditing = audit is not None and not audit.is_decided
         if not (differing or (has_majority and (is_awaited or is_auditing))):
             return
-        needs_audit = kind == STATE and has_majority and node.configuration.feature_level >= TRANSACTION_LEVEL
+        needs_audit = has_majority and node.configuration.feature_level >= TRANSACTION_LEVEL
         timeout_ms = AUDIT_TIMEOUT * node.config.election_timeout_ms
         if needs_audit and audit is not None and is_auditing:
             if now < audit.until_ms:
@@ -197,11 +175,9 @@ class ChecksumComparison:
         if needs_audit:
             command = verdict(AUDIT, tally.index, not differing, usual)
         else:
-            command = verdict(kind, tally.index, has_majority, usual)
+            command = verdict(STATE, tally.index, has_majority, usual)
         if command != tally.verdict and self._propose(command, now):
             tally.verdict = command
-            if kind == STATE and is_awaited:
-                self._doubted_index = 0
             if needs_audit and differing:
                 self._audit = _Audit(node.term, tally.index, tally.tables, usual, timeout_ms, now)
             elif needs_audit:
@@ -231,8 +207,8 @@ class ChecksumComparison:
         audit.is_decided = self._propose(verdict(STATE, audit.index, has_majority, standard), now)
         if audit.is_decided and standard != audit.usual:
             diverged = [one for one in compared if _differ(audit.states[one], standard)]
-            self._tallies[STATE].diverged = diverged
-            self._checksums.report(STATE, diverged, standard, audit.usual)
+            self._tally.diverged = diverged
+            self._checksums.report(diverged, standard, audit.usual)
 
     def _full_members(self) -> "list[str]":
         configuration = self._node.configuration

@@ -124,7 +124,7 @@ class StateComparison:
     @property
     def _pause_ms(self) -> int:
         pause_ms: int = self._state.every_ms * self._state.size_factor // PROMPT_PER_PERIOD
-        return max(pause_ms, self._node.config.election_timeout_ms) if self._state.is_urgent else pause_ms
+        return pause_ms
 
     def _comparison_ms(self, now: int) -> "int | None":
         """Return when to propose a comparison, or to ask the leader for one."""
@@ -137,7 +137,7 @@ class StateComparison:
         if node.log.is_paused:
             return None  # the last comparison may still be waiting, or capturing the state
         index = node.log.applied_index
-        is_prompt = (state.every_ms or state.is_urgent) and node.features.level >= PROMPT_LEVEL
+        is_prompt = state.every_ms and node.features.level >= PROMPT_LEVEL
         if is_wanted:
             state.suspect_index = min(state.suspect_index, node.log.last_index)  # the log may have been truncated
         if node.leading is None:
@@ -158,7 +158,7 @@ class StateComparison:
         else:
             return None
         is_ready = state.is_possible and node.features.level >= MACHINE_LEVEL and node.snapshots.restoring is None
-        return due_ms if is_ready and (state.is_urgent or state.is_cheap()) else None
+        return due_ms if is_ready and state.is_cheap() else None
 
     def _is_outdated(self, index: int, stamp_ms: int) -> bool:
         """Whether to skip a comparison that is over one period old, so that a restart does not repeat each one."""

@@ -5,7 +5,7 @@ import os
 import pytest
 from selenium.webdriver.common.by import By
 
-from quorate import Machine, Queue, command
+from quorate import CommandFailed, Machine, Queue, command
 from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
 from tests.support.daemon_cluster import hand_over, trio
@@ -248,6 +248,10 @@ class Dice(Machine):
         self.face = os.environ["FACE"]
         return self.face
 
+    @command
+    def fail(self) -> None:
+        raise ValueError
+
 
 def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages):
     three = trio(tmp_path)
@@ -259,7 +263,10 @@ def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages):
     leader, follower = pages(three[0]), pages(three[1])
     leader.until("#verdict", "All is well")
 
-    closing(Dice.client(endpoints)).roll(timeout=T)
+    dice = closing(Dice.client(endpoints))
+    dice.roll(timeout=T)
+    with pytest.raises(CommandFailed):
+        dice.fail(timeout=T)  # which calls for a comparison
 
     # These pages reach only their own member, so the follower's shows what that member itself reports.
     for page, ids in [(leader, "n2 and n3"), (follower, "n2")]:

@@ -436,7 +436,7 @@ class Deploys(Workload):
     # Nondeterminism
 
     def _diverge(self):
-        """Deploy a command that depends on its host. A minority whose state differs heals; results alone only warn."""
+        """Deploy a command that depends on its host. A minority whose state differs heals; results alone may differ."""
         rng = self.rng
         service = self.service
         hosts = dict(zip(self.ids, rng.shuffle(rng.pick(([0, 0, 1], [0, 1, 2]))), strict=True))
@@ -452,14 +452,11 @@ class Deploys(Workload):
             raise InvariantError("T4", f"a new command is refused: {self.refusals}")
         leader = self.leader().id
         self._propose(self.ledger.new_command(service.sites["n1"].release._typed.calls["roll"].encode((), {})))
-        service.run(PROMPT_S + (EVERY_MS / 1000 if subject == "the state" else 0))
+        service.run(PROMPT_S + EVERY_MS / 1000)
 
-        # The majority's state must not replace the one that explains what the caller was told.
-        is_outvoted = subject == "both" and has_majority and hosts[leader] == 1
-        stopped = {id: "the field rung" in str(error) for id, error in self.refusals.items()}
-        if stopped != ({leader: True} if is_outvoted else {}):
+        if self.refusals:
             raise InvariantError("M16", f"{subject} differs by {hosts}, {leader} leads, and {self.refusals} stop")
-        running = hosts.keys() - stopped
+        running = hosts.keys()
         added = {id: self.host(id).machine.inner.rung - self.model.rung for id in sorted(running)}
         unready = {id: "the field rung" in reason for id in running if (reason := self._why_not_ready(id))}
         if has_majority or subject == "the result":

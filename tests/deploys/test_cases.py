@@ -58,7 +58,7 @@ BUGS = {
     "snapshots omit the schema": (SchemaInForce, "saved", lambda self: None),
     "an addition takes effect at once": (Specification, "restricted", lambda self, fit: self),
     "an undeclared removal is accepted": (Compatibility, "_removals", lambda self: ()),
-    "members do not compare their results": (Hooks, "check_results", lambda *_: None),
+    "members do not compare their fields": (Hooks, "finish_digest", lambda *_: None),
 }
 
 

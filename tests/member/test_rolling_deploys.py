@@ -5,7 +5,7 @@ from io import StringIO
 
 import pytest
 
-from quorate import Machine, Member, NeedsVersion, UnknownCommand, command, query
+from quorate import CommandFailed, Machine, Member, NeedsVersion, UnknownCommand, command, query
 from tests.member.members import QUICK, T, leader_of
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
@@ -75,14 +75,14 @@ def test_new_command_has_no_effect_until_all_members_have_it(deploy):
     assert [member.calls.balance(timeout=T) for member in members] == [90] * 3
 
 
-def charging(fee, keeps_it):
+def charging(fee):
     tariff = StringIO(str(fee))  # like a file on the host, it is no part of the release
 
     class Charging(Till):
         @command
         def add(self, amount: int) -> int:
             charged = int(tariff.getvalue())
-            self.total += charged if keeps_it else 0
+            self.total += charged
             return amount - charged
 
     return Charging
@@ -93,23 +93,12 @@ def has_logged(logged, level, text):
 
 
 @pytest.mark.contract("M16")
-def test_results_that_differ_only_warn(deploy, logged):
-    members = ready(*[deploy(number, charging(number, keeps_it=False)) for number in range(3)])
-    members[0].calls.add(10, timeout=T)
-
-    until(lambda: has_logged(logged, "WARNING", "the results of add"))
-
-    assert all(member.calls.add(10, timeout=T) for member in ready(*members))
-    assert not has_logged(logged, "ERROR", "diverged")
-
-
-@pytest.mark.contract("M16")
+@pytest.mark.usefixtures("frequent_comparisons")
 def test_minority_that_differs_heals(deploy, logged):
-    majority = ready(*[deploy(number, charging(1, keeps_it=True)) for number in range(2)])
-    [other] = ready(deploy(2, charging(5, keeps_it=True)))
+    majority = ready(*[deploy(number, charging(1)) for number in range(2)])
+    [other] = ready(deploy(2, charging(5)))
     majority[0].calls.add(10, timeout=T)
 
-    # Well before the regular comparison of states, which comes after a minute.
     until(lambda: has_logged(logged, "ERROR", "in the field total, and takes the majority's state"))
 
     until(lambda: other.ready and other.local.balance() == 1, "has it healed")
@@ -126,6 +115,10 @@ class Robbed(Machine):
     @query
     def balance(self) -> int:
         return sum(self.coins)
+
+    @command
+    def fail(self) -> None:
+        raise ValueError
 
     @query
     def rob(self) -> None:
@@ -147,14 +140,17 @@ def test_majority_that_was_changed_outside_the_log_heals_although_it_has_saved_t
         member.local.rob()
     while any(file.exists() for file in intact):
         leader.calls.add(0, timeout=T)
+    with pytest.raises(CommandFailed):
+        leader.calls.fail(timeout=T)  # which calls for a comparison
 
     until(lambda: all(member.ready and member.local.balance() == 100 for member in members), "have they healed")
     assert has_logged(logged, "ERROR", "differs from a replay of its own log in the field coins")
 
 
 @pytest.mark.contract("M16")
+@pytest.mark.usefixtures("frequent_comparisons")
 def test_without_a_majority_no_state_is_overwritten(deploy, logged):
-    members = ready(*[deploy(number, charging(number, keeps_it=True)) for number in range(3)])
+    members = ready(*[deploy(number, charging(number)) for number in range(3)])
     leader = leader_of(members)
     members[0].calls.add(10, timeout=T)
 

@@ -37,8 +37,8 @@ DEPLOYS = (
         (
             (
                 "quorate/typed/safety/checksums.py",
-                "if is_binding and has_majority and where",
-                "if has_majority and where",
+                "elif kind == STATE and is_compared",
+                "elif is_compared",
             ),
         ),
         _HEALING,
@@ -48,8 +48,8 @@ DEPLOYS = (
     ),
     _in_audit(
         "audit that is repeated starts from a snapshot with the difference",
-        "self._checksums.audited or self._checksums.disputes",
-        "self._checksums.disputes",
+        "self._checksums.audited is not None or ",
+        "",
     ),
     _in_audit(
         "audit asks for entries that an installed snapshot has replaced",
@@ -108,8 +108,8 @@ DEPLOYS = (
     ),
     _in_release(
         "seal vouches for any state with the right results",
-        "(own, digest.results) == (seal.state, seal.results)",
-        "digest.results == seal.results",
+        "seal.matches(own, digest.results)",
+        "seal.matches(seal.state, digest.results)",
     ),
     in_core(
         "clean stop does not ask for a snapshot",

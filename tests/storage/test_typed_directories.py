@@ -91,8 +91,9 @@ def test_replay_by_other_code_gets_a_warning(data, tmp_path, monkeypatch):
     assert balance(edited, tmp_path / "recovered") == 300
 
 
+@pytest.mark.usefixtures("frequent_comparisons")
 def test_directory_of_a_member_that_has_diverged_can_be_read(tmp_path, monkeypatch):
-    source = BANK.replace("return self.total", "return self.total + ODD.count(self)", 1) + "\nODD = []"
+    source = BANK.replace("+= amount", "+= amount + ODD.count(self)", 1) + "\nODD = []"
     machine = release(monkeypatch, source)
     old = Config(feature_level=6)  # later, it would heal
     with below_the_minimum_level(), running(machine, tmp_path, 3, config=old) as (cluster, calls):
@@ -102,14 +103,14 @@ def test_directory_of_a_member_that_has_diverged_can_be_read(tmp_path, monkeypat
         until(lambda: not cluster._nodes[odd].supervisor.running, "the verdict")
 
     release(monkeypatch, source.replace("ODD.count(self)", "1"))
-    assert json.loads(quorate("state", tmp_path / odd, *MACHINE).stdout)["machine"]["fields"]["total"] == 1
+    assert json.loads(quorate("state", tmp_path / odd, *MACHINE).stdout)["machine"]["fields"]["total"] == 2
 
 
 @pytest.mark.parametrize("members", ["a", "a,b,c"])
 @pytest.mark.parametrize("is_closed", [False, True], ids=["from the log", "from a snapshot"])
+@pytest.mark.usefixtures("frequent_comparisons")
 def test_cluster_recovered_from_a_disputed_replica_is_ready(tmp_path, monkeypatch, members, is_closed):
-    source = BANK.replace("return self.total", "return self.total + id(self)", 1)
-    source = source.replace("Payment(amount)", "Payment(id(self))")
+    source = BANK.replace("Payment(amount)", "Payment(id(self))")
     with running(release(monkeypatch, source), tmp_path / "old", 3) as (cluster, calls):
         odd = next(id for id in ("n1", "n2") if id != cluster.wait_for_leader())
         calls.deposit(1)

@@ -1,4 +1,4 @@
-"""A replica that differs takes the state that the log explains, unless that contradicts what callers were told."""
+"""A replica that differs takes the state that the log explains."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def corrupt(shop, command, **amounts):
     shop.cluster.run(5000)
 
 
-@pytest.mark.parametrize(("id", "command"), [("n3", "pay"), ("n3", "tip"), ("n1", "tip")])
+@pytest.mark.parametrize(("id", "command"), [("n3", "pay"), ("n3", "tip"), ("n1", "pay"), ("n1", "tip")])
 def test_replica_that_differs_heals_and_keeps_a_copy(shop, id, command):
     with captured_log() as lines:
         corrupt(shop, command, **{id: 1})
@@ -157,22 +157,12 @@ def test_nothing_is_overwritten_if_no_replica_has_the_state_that_the_log_explain
     assert ["diverged" in shop.why_not_ready(id) for id in ALL] == [False, False, True]
 
 
-def test_outvoted_replica_stops_rather_than_discard_the_state_that_explains_its_results(shop):
-    corrupt(shop, "pay", n1=1)
-
-    assert shop.stopped == ["n1"]
-
-
-def test_state_that_explains_the_acknowledged_results_is_not_overwritten_below_level_8():
+def test_majority_decides_without_an_audit_below_level_8():
     with new_shop(compare_ms=2000, feature_level=7) as shop:
         corrupt(shop, "pay", n2=1, n3=1)
-        assert shop.stopped == ["n1"]
 
-        shop.cluster.restart("n1")
-        shop.cluster.run(5000)
-
-        assert shop.stopped == ["n1", "n1"]
-        assert shop.machine("n1").total == 270
+        assert totals(shop) == [271] * 3
+        assert b"\xa5total\xcd\x01\x0e" in shop.cluster.host("n1").notes.kept_state  # 270
 
 
 def test_nothing_is_overwritten_without_a_majority(shop):
@@ -182,23 +172,11 @@ def test_nothing_is_overwritten_without_a_majority(shop):
     assert ["diverged" in shop.why_not_ready(id) for id in ALL] == [False, True, True]
 
 
-def test_results_that_differ_while_the_states_agree_only_warn(shop):
+def test_results_that_differ_while_the_states_agree_are_no_divergence(shop):
     with captured_log() as lines:
         for _ in range(3):
             shop.call("clock")
             shop.cluster.run(2000)
 
     assert [shop.why_not_ready(id) for id in ALL] == [""] * 3
-    assert sum(line.startswith("WARNING replicas of Shop differ in the results of clock") for line in lines) == 2
     assert not [line for line in lines if line.startswith("ERROR")]
-
-
-def test_leader_whose_result_was_outvoted_heals_once_the_states_have_agreed(shop):
-    shop.machine("n1").total += 1
-    shop.call("pay", 100)
-    shop.machine("n1").total -= 1
-    shop.cluster.run(5000)
-
-    corrupt(shop, "tip", n1=1)
-
-    assert shop.status("n1")["heals"] == 1

@@ -15,6 +15,8 @@ from quorate.raft.entries import COMMAND
 from quorate.raft.log import Log
 from quorate.raft.machines.session_commands import release_command
 
+from ..safety.checksums import REPLIES_BYTES
+
 
 class Mark(NamedTuple):
     """Asks the leader and the provisional replicas to compute a digest of their state at this entry."""
@@ -27,7 +29,8 @@ class Seal(NamedTuple):
         mark_index: the index of that mark.
         state: the checksums of the fields, as a table (see `safety/checksums.py`); empty if the state could not be
             read.
-        results: the table of the results, followed by the checksum of the replies that are kept for retries.
+        results: ends with the checksum of the replies that are kept for retries. The table of the results precedes
+            it, without which a provisional member of 0.4.0 would fetch the state again after every seal.
         is_fence: whether no command lies between the mark and this entry, as during a switch.
         replayed_by: normally empty. If no replica had a certain state, the cluster adopts one that other code has
             produced by replaying the log, and this is the fingerprint of that code.
@@ -40,6 +43,10 @@ class Seal(NamedTuple):
     is_fence: bool = False
     replayed_by: bytes = b""
     base_index: int = 0
+
+    def matches(self, state: bytes, results: bytes) -> bool:
+        """Whether a digest has the sealed fields and replies. Earlier results are no part of a state."""
+        return state == self.state and results[-REPLIES_BYTES:] == self.results[-REPLIES_BYTES:]
 
 
 class Switch(NamedTuple):

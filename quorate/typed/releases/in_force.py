@@ -9,7 +9,6 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate.actors.log import logger
-from quorate.raft.members.checksum_comparison import STATE
 
 from ..safety.checksums import Checksums, by_field, difference, fields_table
 from ..safety.fingerprints import code_of, query_codes
@@ -219,7 +218,7 @@ class ReleaseInForce:
         if not self._is_judged_by(seal):
             return  # a result has contradicted the state during a pause
         if seal.state:
-            agrees = (own, digest.results) == (seal.state, seal.results)
+            agrees = seal.matches(own, digest.results)
         else:
             agrees = (self.own_code, self.trust.base_index) == (seal.replayed_by, seal.base_index)
         if agrees:
@@ -227,7 +226,7 @@ class ReleaseInForce:
             if self.ran_index > seal.mark_index:
                 self.trust = self.trust.doubted(seal.mark_index + 1)
             return
-        what = difference(STATE, own, seal.state, other="")
+        what = difference(own, seal.state, other="")
         if what and self.trust.is_certain:
             logger.error(_OVERRULED, self._own.machine.name, seal.base_index + 1, seal.mark_index, what)
         self.trust = self.trust.lost(index, what if seal.replayed_by else self.trust.unconfirmed)

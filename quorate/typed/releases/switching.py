@@ -344,8 +344,7 @@ class Switching:
         last = next((entry for _, entry in backwards(self._node.log) if not isinstance(entry, Mark)), None)
         if not (isinstance(last, Seal) and last.replayed_by and last.state):
             return None
-        is_same = (last.state, last.results) == (seal.state, seal.results)
-        return last._replace(mark_index=seal.mark_index) if is_same else None
+        return last._replace(mark_index=seal.mark_index) if last.matches(seal.state, seal.results) else None
 
     def _seal(self, fence: Fence, fenced: Reports, target: bytes, now: int) -> str:
         # Of equally good states, one of the next code needs no transfer.

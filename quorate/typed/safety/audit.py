@@ -132,7 +132,7 @@ class Audit:
                 self._keep(self._newest_base())
         elif self._compared_index != self._state.index:
             self._compared_index = self._state.index
-            is_unresolved = bool(self._checksums.audited or self._checksums.disputes)
+            is_unresolved = self._checksums.audited is not None or self._checksums.dispute is not None
             if not (self._bases and is_unresolved):
                 self._keep(self._bases[-1:] + self._newest_base())
 
@@ -172,7 +172,7 @@ class Audit:
             return
         if not table:
             self._keep(self._bases[1:])  # the next audit would fail likewise
-        if where := difference(STATE, own, table):
+        if where := difference(own, table):
             logger.error(_UNEXPLAINED, index, self._typed.name, where)
         self._checksums.report_replay(index, table)
 

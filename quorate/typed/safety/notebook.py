@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from quorate.actors.ports import Notes
 
 CODE, DIGEST, SCHEMA = b"c", b"d", b"s"
-OUTVOTED = b"x"  # see `Checksums.is_outvoted`
 UNSAVEABLE = b"u"
+# The kind b"x" is reserved: the notes of 0.4.0 may have it.
 _OUTCOMES = b"o"
 
 OUTCOME = struct.Struct("<QQQ")  # index, term, checksum
@@ -93,13 +93,10 @@ class Notebook:
         self._frames = []
         self.trim(self.covered)
 
-    def abandon(self, is_outvoted: bool) -> None:
-        """Drop all notes, and write no more. Those of a member that has diverged would contradict the right class.
-
-        A member that `is_outvoted` has stopped rather than heal, and a restart must do the same.
-        """
+    def abandon(self) -> None:
+        """Drop all notes, and write no more. Those of a member that has diverged would contradict the right class."""
         if self._file is not None:
-            self._file.replace(_framed(OUTVOTED) if is_outvoted else b"")
+            self._file.replace(b"")
         self._file = None
 
 

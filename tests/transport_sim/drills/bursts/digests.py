@@ -40,8 +40,8 @@ class Comparisons:
         self._size_bytes = sum(self._unread)
         self._digest = self._size_bytes << 32 | crc32(b"".join(chunks))  # members of all releases compare this
         self._verdict = None
-        found = self._state.is_running, self._state.value, self._state.suspect_index, self._state.is_urgent
-        check_equal("M16", "a digest that has just begun", found, (True, None, None, False))
+        found = self._state.is_running, self._state.value, self._state.suspect_index
+        check_equal("M16", "a digest that has just begun", found, (True, None, None))
 
     def cancel(self) -> None:
         if self._state is not None:

@@ -99,9 +99,8 @@ class EntryBurst(ABC):
         elif kind < 0.97:
             self._hand_over()
         elif self._level >= session_commands.MACHINE_LEVEL:
-            if rng.happens(0.3):  # as when results have differed
+            if rng.happens(0.3):  # as after a failed command
                 self._replica.state.suspect(self._index)
-                self._replica.state.is_urgent = True
             self._apply([self._replica.state.command()])
             self._comparisons.begin(self._replica, self._index)
         self._comparisons.advance(self._apply)

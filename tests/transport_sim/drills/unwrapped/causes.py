@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from quorate.raft.entries import COMMAND, Entry
-from quorate.raft.machines.session_commands import CHECK, COMPARE, EXPECT, SCHEMA, VERDICT
+from quorate.raft.machines.session_commands import COMPARE, EXPECT, SCHEMA, VERDICT
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import REQUEST, DigestReport
 from quorate.raft.messages import Message
@@ -11,12 +11,11 @@ from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
 
 # The figures of the contract.
-FIRST_LEVELS = {COMPARE: 4, EXPECT: 4, CHECK: 6, VERDICT: 6, SCHEMA: 6}
+FIRST_LEVELS = {COMPARE: 4, EXPECT: 4, VERDICT: 6, SCHEMA: 6}
 REQUEST_LEVEL = 5
-CHECK_MS = 1000
 
 
-def check_last_entry(committed: Sequence[tuple[Entry, int]], replicas: int) -> None:
+def check_last_entry(committed: Sequence[tuple[Entry, int]]) -> None:
     """Judge the newest entry by its feature level, and by the earlier ones of its leader."""
     entry, level = committed[-1]
     if entry.kind != COMMAND or (kind := entry.data[0]) not in FIRST_LEVELS:
@@ -26,10 +25,6 @@ def check_last_entry(committed: Sequence[tuple[Entry, int]], replicas: int) -> N
     same = [each for each, _ in committed[:-1] if (each.term, each.data) == (entry.term, entry.data)]
     if kind in (EXPECT, VERDICT) and same:
         raise InvariantError("M16", f"entry {entry.index} repeats a verdict")
-    if kind == CHECK and replicas == 1:
-        raise InvariantError("M16", "the only replica compares its results")
-    if kind == CHECK and same and entry.stamp_ms - same[-1].stamp_ms < CHECK_MS:
-        raise InvariantError("M16", f"entry {entry.index} compares the results again too soon")
 
 
 def check_sent(node: Node, message: Message) -> None:

@@ -226,7 +226,7 @@ class UnwrappedCluster:
         log = host.node.log
         for index in range(len(self.committed) + 1, log.commit_index + 1):
             self.committed.append((log.entry(index), log.configurations.at(index).feature_level))
-            check_last_entry(self.committed, len(self.replicas))
+            check_last_entry(self.committed)
 
     def after_batch(self, host: UnwrappedHost) -> None:
         self.follow_commit(host)

@@ -24,8 +24,8 @@ class Visits(Machine):
         raise ValueError("a bug")
 
     @command
-    def quirk(self) -> bool:
-        return hasattr(self._inside, "has_quirk")  # depends on the host, and changes nothing
+    def relax(self) -> None:
+        pass
 
     @query
     def count(self) -> int:

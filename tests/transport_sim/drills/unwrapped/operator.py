@@ -10,12 +10,11 @@ from typing import Any, Self
 from quorate.actors.log import MUTED
 from quorate.actors.machine import with_sessions
 from quorate.raft.changes import REMOVED, VOTER, Change
-from quorate.raft.driver.requests import ChangeMembership, Propose, TransferLeadership
+from quorate.raft.driver.requests import ChangeMembership, TransferLeadership
 from quorate.raft.entries import COMMAND
 from quorate.raft.errors import InvalidConfig, MachineDiffers, ProgramTooOld, StateDiffers
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.machine_version import take_header
-from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.snapshot_reader import Reader
 from quorate.raft.members.recovery import found_new_cluster_and_lose_what_others_held
@@ -228,14 +227,12 @@ class Operator:
 
     # Each of these ends a story.
 
-    def corrupt(self, victim: UnwrappedHost | None = None) -> None:
+    def corrupt(self) -> None:
         """Corrupt a replica. A start or a failed command must expose that, after which it heals or stops."""
         cluster = self.cluster
         cluster.calm_down()
         self.settle()
-        followers = self.rng.shuffle([host for host in cluster.replicas if host is not cluster.leader()])
-        victim = victim or followers[0]
-        other = next(host for host in followers if host is not victim)
+        victim, other, *_ = self.rng.shuffle([host for host in cluster.replicas if host is not cluster.leader()])
         is_typed = isinstance(victim.machine, Visits) and not victim.sessions.is_store_only
         self.story.append(f"{victim} is corrupted")
         victim.may_stop = None if is_typed else StateDiffers
@@ -253,16 +250,6 @@ class Operator:
 
         cluster.expect("M16", f"{victim} neither heals nor stops", is_over, DETECTION_TIMEOUTS)
         self.settle()
-
-    def corrupt_outvoted(self) -> None:
-        """A leader whose result has differed is cleared once the states turn out to agree, so it may heal later."""
-        self.fall_quiet()
-        leader, _ = self.client.ask(partial(Propose, plain(encoded("quirk"))))
-        self.story.append(f"{leader} returns another result")
-        leader.machine._inside.has_quirk = True
-        self.client.propose(plain(encoded("quirk")))
-        self.fall_quiet()
-        self.corrupt(leader)
 
     def recover(self) -> None:
         """Make a cluster of one survivor, as programs for the first release do. Another member joins it empty."""

@@ -175,7 +175,6 @@ class Stories(Operator):
         if self.client.visit() != Visits.version:
             raise InvariantError("T4", "the version rises, although migrate fails")
         self._expect_version(self.client.visit, Migrating.version)
-        self.corrupt_outvoted()
 
     def raise_versions(self, release: type[Any], level: int = LATEST, odd: type[Any] | None = None) -> None:
         """Upgrade the machine to version 3, and try the releases that do not fit at each version."""

@@ -5,12 +5,9 @@ from unittest.mock import Mock
 import pytest
 
 from quorate.raft.errors import StateDiffers
-from quorate.raft.machines.session_commands import VERDICT
 from quorate.raft.members.state_comparison import DigestReport
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.programs import LATEST
 from tests.support.drills import SEEDS
-from tests.transport_sim.drills.unwrapped.client import encoded
 from tests.transport_sim.drills.unwrapped.disputes import Disputes
 from tests.transport_sim.drills.unwrapped.machines import Unnamed, Visits
 
@@ -50,25 +47,6 @@ def test_leaders_typed_state_decides_without_a_majority(seed):
         drill.hear(first, 1, [first])
         drill.compare(0, 0)
         drill.hear(first, 1, [])
-
-
-@pytest.mark.contract("M16")
-@pytest.mark.parametrize("level", [6, LATEST])
-@pytest.mark.parametrize("seed", SEEDS)
-def test_results_that_differ_mark_a_member_or_cause_one_verdict(seed, level):
-    """Results that differ mark a member at level 6. Later they call for one verdict on the states instead."""
-    with Disputes.of(seed) as drill:
-        _, first, second = drill.begin_dispute(Visits, level)
-        for host in drill.hosts:  # neither may prevent that comparison
-            host.sessions.state.every_ms = 0
-            host.sessions.state.is_cheap = lambda: False
-        second.kill()
-        first.machine._inside.has_quirk = True
-        drill.client.call(encoded("quirk"))
-        is_marked = level == 6
-        drill.expect_entries("M16", VERDICT, 1 if is_marked else 2, 4)
-        drill.compare(0, 0)
-        drill.hear(first, int(is_marked), [first] if is_marked else [])
 
 
 @pytest.mark.contract("M16")

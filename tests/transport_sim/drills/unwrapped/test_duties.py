@@ -6,7 +6,7 @@ import pytest
 
 from quorate.raft.errors import StateDiffers
 from quorate.raft.machines.kv import KeyValue
-from quorate.raft.machines.session_commands import CHECK, COMPARE, EXPECT, MACHINE, SCHEMA
+from quorate.raft.machines.session_commands import COMPARE, EXPECT, MACHINE, SCHEMA
 from quorate.raft.members.machine_versions import MachineNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
@@ -73,31 +73,6 @@ def test_failing_commands_cause_few_comparisons_and_snapshots(seed):
             raise InvariantError("M16", "the snapshots outlast the failures")
 
 
-@pytest.mark.contract("M16")
-@pytest.mark.parametrize("seed", SEEDS)
-def test_results_are_compared_a_second_after_a_write_or_an_election(seed):
-    with Duties.of(seed) as drill:
-        first, second, _ = drill.begin(Visits)
-        drill.rest_under(second)
-        if drill.stamps_ms(CHECK):
-            raise InvariantError("M16", "results are compared before there are any")
-        for successors in [], [first], [second, first]:
-            drill.client.visit()
-            for host in successors:
-                drill.expect_entries("M16", CHECK, 0, 2 * PROMPT)
-                drill.elect(host)
-            drill.expect_entries("M16", CHECK, 0, 1 - PROMPT)
-            drill.expect_entries("M16", CHECK, 1, 2 * PROMPT)
-        for host in second, first:
-            drill.elect(host)
-            drill.expect_entries("M16", CHECK, 1, 1 + PROMPT)
-        drill.client.visit()
-        drill.cluster.run(1 - PROMPT)
-        drill.hold(TimeoutNow, first)
-        drill.elect(second)
-        drill.expect_entries("M16", CHECK, 1, 4)
-
-
 @pytest.mark.contract("T5")
 @pytest.mark.parametrize("level", [4, 5, 6])
 @pytest.mark.parametrize("seed", SEEDS)
@@ -105,8 +80,8 @@ def test_extra_snapshot_is_taken_only_at_levels_where_it_loses_nothing(seed, lev
     """No extra snapshot may lose shared references (below level 5) or seal a skipped command (below level 6)."""
     with Duties.of(seed, 2) as drill:
         leader, follower = drill.begin(Visits, level)
-        known = encoded("quirk")
-        unknown = known.replace(b"quirk", b"other")
+        known = encoded("relax")
+        unknown = known.replace(b"relax", b"other")
         for command, first_level in (known, 5), (unknown, 6):
             drill.client.call(command)
             index = leader.node.log.applied_index
