@@ -67,6 +67,7 @@ class Deploys(Workload):
         super().__init__(service)
         self.editor, self.design, names = service.plan.drawn[type(self)]
         self.designs = {self.design: names}  # those that members run now
+        self.absent = None  # a member that is down on purpose
         self.previous = None  # the design to which a rollback may return
         self.model = Model(self.design)
         self.switches = []  # those that the model has yet to make: the number of earlier commands, and the design
@@ -88,7 +89,7 @@ class Deploys(Workload):
 
     @property
     def ids(self):
-        return self.service.deployed
+        return [id for id in self.service.deployed if id != self.absent]
 
     def start(self):
         self._wait(lambda: all(map(self._is_ready, self.ids)))
@@ -110,7 +111,9 @@ class Deploys(Workload):
             self.refusals.setdefault(site.host.id, ReplayDiffers.received(reason, {}))  # it stays up
 
     def steps(self):
-        return [Step("rolling-restart", self._deploy)] * (1 if len(self.service.workloads) == 1 else 4)
+        deploys = [Step("rolling-restart", self._deploy)] * 4
+        may_stay_down = len(self.ids) > 2 and len(self.service.workloads) == 1
+        return deploys + [Step("rolling-restart", self._deploy_past_absent_member)] * may_stay_down
 
     def _deploy(self):
         self.service.settle()
@@ -132,6 +135,64 @@ class Deploys(Workload):
             self._work()
         if self.rng.happens(0.5):
             self.check()
+
+    def _deploy_past_absent_member(self):
+        """While one member is down, add a field. Lose it by a mistake or in a rollback, and then bring it back."""
+        rng = self.rng
+        self.service.settle()
+        self.editor.rng = rng
+        before = self.design
+        addition = self.editor.add_field(before, is_written=True)
+        [part] = [each for id, each in addition.design.stored.items() if id not in before.stored]
+        self.previous = None
+        self.is_deploying = True
+        self.absent = rng.pick(self.ids)
+        self.service.log(f"{part.name} is added while {self.absent} is down")
+        self._stop(self.absent, rng.pick((CLEAN, KILLED)))
+        self._must_roll_out(addition, is_rolling=rng.happens(0.5))
+        for _ in range(3):
+            self._work()
+        self._flush()
+        self.model.aside = {part.id}
+        if rng.happens(0.4):
+            self._roll_back_past_absent_member(before, part)
+        else:
+            self._deploy_mistake(*self.editor.mistake(addition.design, part), part)
+        self.absent = None
+        self._must_roll_out(addition, is_rolling=False)
+        self.model.aside = set()
+        self.is_deploying = False
+        self.check()
+
+    def _roll_back_past_absent_member(self, before, part):
+        self.seen[f"rollback of a new field {'with' if self.model.holds_data(part) else 'without'} data"] += 1
+        self._must_roll_out(Edit(SAFE, before), is_rolling=self.rng.happens(0.5))
+        self.absent = None
+        if self.rng.happens(0.5):  # its snapshot may still have the field
+            before = self.editor.add_field(before).design
+        self._must_roll_out(Edit(SAFE, before), is_rolling=False)
+        self._wait(lambda: all(self._is_in_force(id, before) for id in self.ids))
+
+    def _deploy_mistake(self, name, edit, part):
+        stop = self.rng.pick((CLEAN, KILLED))
+        self.service.log(f"{name} {part.name}: {stop}")
+        self.service.run(self.service.timeout_s)  # all members apply what was acknowledged
+        self._roll_out(edit, stop, is_rolling=False, is_busy=False)
+        self.seen[f"{name} of a new field: {'refused' if self.refusals else 'accepted'}"] += 1
+        if self.model.holds_data(part) and not self.refusals:
+            raise InvariantError("T4", f"an undeclared {name} of {part.name}, which holds data, is accepted")
+        for id in self.ids:
+            self._stop(id, CLEAN)
+        for error in self.refusals.values():
+            remedy = f'Was("{part.name}")' if name == "rename" and isinstance(error, SchemaDiffers) else part.name
+            if stop == CLEAN and remedy not in str(error):
+                raise InvariantError("T4", f"a refusal does not name {remedy}: {error}")
+        self.refusals = {}
+
+    def _must_roll_out(self, edit, is_rolling):
+        self._roll_out(edit, CLEAN, is_rolling, is_busy=False)
+        if self.refusals:
+            raise InvariantError("T4", f"an edit that needs no declaration is refused: {self.refusals}")
 
     def excuses(self, worker, error):
         if isinstance(error.__cause__, UnreadableField):  # the snapshot is older than the first schema
@@ -192,7 +253,7 @@ class Deploys(Workload):
             error = self._send(declared.older_form((), keywords, error), call, declared, design, waits)
         if error is not None:
             self.seen[type(error).__name__] += 1
-            if len(self.designs) == 1:
+            if len(self.designs) == 1 and self.absent is None:
                 raise InvariantError("T4", f"all members have the class, and yet: {error}")
 
     def _send(self, request, call, declared, design, waits):
@@ -357,7 +418,8 @@ class Deploys(Workload):
                 return
             if any(self.service.sites[id].release is not names["Ledger"] for id in self.ids):
                 self._work()
-        if is_rolling or design.version > self.design.version:  # otherwise all is in force when the members are ready
+        may_lag = is_rolling or design.version > self.design.version  # otherwise all is in force once they are ready
+        if may_lag and self.absent is None:
             self._wait(lambda: all(self._is_in_force(id, design) for id in self.ids))
         if not self._flush():
             self.design = design

@@ -59,15 +59,14 @@ class Editor:
         command = Command(id, f"command{id}", f"command{id}", arguments, tuple(dict.fromkeys(steps)), result)
         return Edit(SAFE, replace(design, commands=(*design.commands, command)))
 
-    def add_field(self, design):
+    def add_field(self, design, is_written=False):
         """Add a field or a column, which an existing command may write before it is in force."""
         where = self.rng.pick(("fields", "columns"))
         part, command = self._part(where[:-1]), self.rng.pick(design.commands)
         design = replace(design, **{where: (*getattr(design, where), part)})
         step = self._step(part.id, self.rng.pick(command.arguments))
-        return Edit(
-            SAFE, design.with_command(command, steps=(*command.steps, step)) if self.rng.happens(0.6) else design
-        )
+        is_written = is_written or self.rng.happens(0.6)
+        return Edit(SAFE, design.with_command(command, steps=(*command.steps, step)) if is_written else design)
 
     def add_argument(self, design, is_required=False):
         part, command = self._part("argument", is_required), self.rng.pick(design.commands)
@@ -154,6 +153,18 @@ class Editor:
 
         return self._replace(design, False, change)
 
+    def mistake(self, design, part):
+        """Return the name and the result of an edit that gives a field or a column another name, or another type."""
+        where = "fields" if part in design.fields else "columns"
+        typo = f"typo{next(self._ids)}"
+        changes = {"rename": {"name": typo, "stored": typo}, "retype": {"type": "str", "default": ""}}
+        name = self.rng.pick(list(changes))
+
+        def put(new):
+            return replace(design, **{where: swapped(getattr(design, where), part, new)})
+
+        return name, self._substitute(part, replace(part, **changes[name]), put)
+
     def require_argument(self, design):
         return self.add_argument(design, is_required=True)
 
@@ -172,8 +183,9 @@ class Editor:
         """Put a part with another meaning in the place of one."""
         part, put = self._pick(design, commands)
         changed = part != design.first_column and change(part)
-        if not changed:
-            return None
+        return self._substitute(part, changed, put) if changed else None
+
+    def _substitute(self, part, changed, put):
         id = next(self._ids)
         design = put(replace(changed, id=id))
 

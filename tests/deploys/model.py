@@ -24,6 +24,7 @@ class Model:
     Attributes:
         design: the one in force.
         touched: the ids that a call may have used.
+        aside: the ids of the fields and columns that keep their data, although no member has them.
     """
 
     def __init__(self, design):
@@ -33,6 +34,7 @@ class Model:
         self.colours = []
         self.rung = 0
         self.touched = set()
+        self.aside = set()
         self.switch(design)
 
     def switch(self, design):
@@ -47,11 +49,14 @@ class Model:
         """Drop what a design lacks, now that every member has it. Unless that is declared, it must hold no data."""
         if not set(self.colours) <= set(design.colours):
             raise InvariantError("T4", "the data has a colour that the class lacks")
-        for id in self.parts.keys() - design.stored.keys():
-            part = self.parts.pop(id)
-            held = [owner.pop(id) for owner in (self.values, *self.rows) if id in owner]
-            if not (is_declared or set(held) <= {part.default}):
-                raise InvariantError("T4", f"the data of {part.name} is lost")
+        for id in self.parts.keys() - design.stored.keys() - self.aside:
+            if self.holds_data(self.parts[id]) and not is_declared:
+                raise InvariantError("T4", f"the data of {self.parts[id].name} is lost")
+            for owner in (self.parts, self.values, *self.rows):
+                owner.pop(id, None)
+
+    def holds_data(self, part):
+        return any(owner.get(part.id, part.default) != part.default for owner in (self.values, *self.rows))
 
     def apply(self, call):
         """Apply a call that was not refused, and return its result."""

@@ -38,6 +38,7 @@ def test_cases_hold_and_reach_every_kind_of_deploy():
         *(f"undeclared, {stop}, {how}: refused" for stop, how in ways),
         *(f"divergence in {subject}, {has} a majority" for subject in ROLLS for has in ("with", "without")),
         *("behaviour, killed: refused", "rollback", "retire", "drop", "widen", "change_default", "NeedsVersion"),
+        *("rename of a new field: refused", "retype of a new field: refused", "rollback of a new field with data"),
     }
 
     def events_of(seed):
