@@ -359,7 +359,7 @@ class Replica:
         for method, index in self._foreign_calls.items():  # an adoption protects the earlier writes too
             self._check_writes(method, index)
         if not (is_first_schema or after.has_removed_from(before)):
-            return False
+            return after.shape != before.shape  # a class that starts from the last snapshot would find discarded data
         self.checksums.results.clear()  # classes that lacked a part could not compute them
         return self.has_history
 
@@ -381,7 +381,7 @@ class Replica:
             offered = Schema.of(plain)
             offered.unlabelled()  # follows every reference
             # Before the first switch, a class that lacks a field may not have kept its data.
-            new = old.switched(offered, before.schema) if before.shape else StateShape(offered)
+            new = old.switched(offered) if before.shape else StateShape(offered)
             new = new.with_code(users, defaults)
             after = before.with_shape(new, self.version)
             found = state_difference(old.schema, new.schema)
@@ -413,7 +413,7 @@ class Replica:
         if schema.schema is None or schema.shape is None or schema.state_fit is None:
             return ""
         if returning := {old for old, _ in schema.state_fit.whole.same} & schema.shape.aside:
-            shape = schema.shape.switched(machine._typed.extraction.schema, schema.schema)
+            shape = schema.shape.switched(machine._typed.extraction.schema)
             replaced = [new for _, new in schema.state_fit.whole.changed]
             try:
                 dispose([self._converted(machine, schema.with_shape(shape.without(replaced), self.version))])

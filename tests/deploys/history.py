@@ -55,7 +55,6 @@ class History:
         stamps_ms: the log time of each committed entry.
         commands: the method and the index of each committed call, in the order of the log.
         switches: by index, the release that applies the entries after it.
-        rollbacks: for each that has reached all replicas, the commit index and the fields that remain.
         results: those that were acknowledged.
     """
 
@@ -64,7 +63,6 @@ class History:
         self.commands = {}
         self.switches = {0: first}
         self.windows = []
-        self.rollbacks = []
         self.results = {}
         self.reports = []
 
@@ -80,7 +78,6 @@ class History:
         """Check the last state, in which no alarm is pending. Return how many events a window has changed."""
         events = [Event(*each) for each in trail]
         self._check_order(events)
-        discarded = {name: self._discarded_until(name, lengths, events) for name, lengths in fields.items()}
         replayed = {}  # by length of the trail: the windows that contain the event
         changed = 0
         for length, event in enumerate(events, 1):
@@ -89,23 +86,15 @@ class History:
             replayed[length] = windows
             written = {name for name, lengths in fields.items() if length in lengths}
             in_force = {self._release_at(index) for index in range(first, last + 1)}
-            kept = {name for name in fields if first > discarded[name]}
-            if any(_explains(release, event) and written == kept.intersection(release.fields) for release in in_force):
+            if any(_explains(release, event) and written == fields.keys() & release.fields for release in in_force):
                 continue
             changed += 1
             others = {release for window in windows for release in window.releases}
             if not any(_explains(release, event) for release in others):
                 raise InvariantError("T5", f"{in_force} cannot explain {event} in entry {first}, which wrote {written}")
         self._check_results(events, replayed)
-        self._check_reports(events, fields, replayed, discarded)
+        self._check_reports(events, fields, replayed)
         return changed
-
-    def _discarded_until(self, name, lengths, events):
-        """Return the index of the last rollback that has taken a field with all of its data (T4), or -1."""
-        oldest = self._indexes(events[lengths[0] - 1])[0] if lengths else inf
-        return max(
-            (index for index, remaining in self.rollbacks if name not in remaining and index < oldest), default=-1
-        )
 
     def _check_order(self, events):
         commands = [(each.method, each.number) for each in events if each.method != "ring"]
@@ -129,7 +118,7 @@ class History:
             if result != implied and all(event.number in window.noted for window in replayed[length]):
                 raise InvariantError("T5", f"{event} has returned {result}, but the state implies {implied}")
 
-    def _check_reports(self, events, fields, replayed, discarded):
+    def _check_reports(self, events, fields, replayed):
         totals = [0, *accumulate(each.value for each in events)]
         for report in self.reports:
             shown = {each.number for each in events[: report.length]}
@@ -137,8 +126,7 @@ class History:
                 raise InvariantError("L1", f"a query is stale: {report}")
             if any(report.commit_index < self._end_of(window) for window in replayed.get(report.length, ())):
                 continue  # nothing records what a query has shown
-            kept = {name for name in fields if report.commit_index > discarded[name]}
-            counts = {name: bisect_right(fields[name], report.length) for name in report.counts if name in kept}
+            counts = {name: bisect_right(fields[name], report.length) for name in report.counts if name in fields}
             if report.total != totals[report.length] or not counts.items() <= report.counts.items():
                 implied = totals[report.length], counts
                 raise InvariantError("T5", f"a query has shown {report[:3]}, but the state implies {implied}")

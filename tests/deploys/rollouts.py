@@ -458,9 +458,6 @@ class Releases(Workload):
         if self._history.in_force.fields != self._current.fields:
             sites = sites[:1]  # otherwise all replicas would have had its fields, which rules out a rollback
         self._restart(dict.fromkeys(sites, self._history.in_force), self._rng.pick((CLEAN, KILLED)))
-        running = {self._releases[site.release].fields for site in self._replicas}
-        if running == {self._history.in_force.fields}:
-            self._history.rollbacks.append((self._history.commit_index, self._history.in_force.fields))
         self._is_refused = False
         self._contradicted_s = None
 

@@ -16,12 +16,12 @@ class Bank:
     def __init__(self, service):
         self.service = service
         self._ledger = Ledger("bank")
-        self._refusals = []
+        self.refusals = []
         for site in service.sites.values():
             site.excuses = self._excuse
 
-    def start(self, source, *ids, accept_changes=()):
-        """Start a release on some hosts, and wait until it is ready; raise the error with which it is refused."""
+    def launch(self, source, *ids, accept_changes=()):
+        """Start a release on some hosts, and return their workers."""
         release = compiled(source)
         workers = []
         for id in ids or ["n1"]:
@@ -29,14 +29,19 @@ class Bank:
             site.release = release
             site.accept_changes = accept_changes
             workers.append(site.start())
+        return workers
+
+    def start(self, source, *ids, accept_changes=()):
+        """Like `launch`, but wait until the release is ready; raise the error with which it is refused."""
+        workers = self.launch(source, *ids, accept_changes=accept_changes)
 
         def why_not_ready():
-            return not self._refusals and [each for each in workers if each.process.why_not_ready()]
+            return not self.refusals and [each for each in workers if each.process.why_not_ready()]
 
         self.service.expect("T4", why_not_ready)
-        if self._refusals:
+        if self.refusals:
             self.service.run(0)  # the worker exits
-            raise self._refusals.pop()
+            raise self.refusals.pop()
 
     def stop(self, crashes=False, only=None):
         sites = [site for id, site in self.service.sites.items() if only in (None, id)]
@@ -58,7 +63,7 @@ class Bank:
         return self.service.cluster.host("n1").machine.inner.balance()
 
     def _excuse(self, worker, error):
-        self._refusals.append(error)
+        self.refusals.append(error)
         return True
 
 

@@ -5,10 +5,25 @@ from functools import partial
 from .mutation import in_package
 
 _bug = partial(in_package, "quorate/typed")
+_ABSENT = "tests/deploys/test_absent_replica.py::"
 _DROPS = "tests/typed/test_dropped_fields.py::"
 _EDITS = "tests/typed/test_harmless_edits.py::"
 
 SCHEMAS = (
+    _bug(
+        "a field that not all replicas have had may be renamed",
+        "releases/fitness",
+        'return problem if is_latest else ""',
+        'return ""',
+        _ABSENT + "test_undeclared_rename_is_refused_at_the_first_replica_and_the_remedy_works",
+    ),
+    _bug(
+        "a snapshot from before a rollback shows a rename",
+        "releases/fitness",
+        'return problem if is_latest else ""',
+        "return problem",
+        _ABSENT + "test_replica_that_has_missed_the_rollback_starts_with_a_later_release",
+    ),
     _bug(
         "a switch discards the fields that the next code lacks",
         "safety/state_shape",

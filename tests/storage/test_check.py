@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import QuorateError
+from quorate import LocalCluster, QuorateError
 from tests.storage.banks import BANK, DOUBLED, contents, crashed, quorate, release, running
 from tests.support.local_fixtures import time_lapse
 
@@ -241,3 +241,22 @@ def test_untyped_machine_is_rejected():
     result = quorate("check", "quorate:KeyValue")
     assert result.exit_code == 2
     assert "subclass of quorate.Machine" in result.output
+
+
+def test_rename_of_a_field_that_not_all_replicas_have_had_is_a_problem(check, tmp_path, monkeypatch):
+    fees = BANK.replace("    total: int", "    total: int\n    fees: int").replace(
+        "+= amount", "+= amount; self.fees += 1"
+    )
+    with running(release(monkeypatch, BANK), tmp_path, 3) as (_, bank):
+        bank.deposit(100)
+    machine = release(monkeypatch, fees)
+    with LocalCluster(3, machine=machine, directory=tmp_path) as cluster:
+        cluster.kill("n3")
+        machine.on(cluster).deposit(100)
+        leader = cluster.wait_for_leader()
+
+    code, output = check(fees.replace("fees", "charges"), tmp_path / leader)
+
+    assert code == 1
+    assert 'Was("fees")' in output
+    assert check(BANK, tmp_path / leader)[0] == 0

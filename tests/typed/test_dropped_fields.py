@@ -67,15 +67,83 @@ def test_new_fields_keep_what_the_code_in_force_writes_and_nothing_earlier():
     assert (last.legacy, [each.note for each in last.orders]) == ({2: "secret"}, ["secret 2", ""])
 
 
-def test_fields_that_not_all_replicas_have_had_do_not_block_a_rollback():
+def with_new_fields():
+    """Return a rollout in which the code in force has written to fields that one replica has never had."""
     rollout = Rollout(lean(FULL))
     rollout.switch(rollout.start(FULL))
     rollout.call("place", 1)
+    return rollout
+
+
+def test_rollback_keeps_the_fields_that_not_all_replicas_have_had_and_warns():
+    rollout = with_new_fields()
+    assert rollout.start(lean(FULL)).__quorate__.schema.undeclared_rename() == ""
 
     old = rollout.deploy(lean(FULL))
 
-    assert len(old.orders) == 1
-    assert b"secret" not in b"".join(old.snapshot())
+    assert [each.partition(",")[0] for each in old.__quorate__.schema.warnings()] == [
+        "Order.note is missing",
+        "the field legacy is missing",
+    ]
+    assert rollout.start(lean(FULL) + "    other: int").__quorate__.schema.undeclared_rename() == ""
+    again = rollout.deploy(FULL)
+    assert (again.legacy, again.orders[0].note) == ({1: "secret"}, "secret 1")
+
+
+def test_data_that_a_rollback_has_kept_goes_with_drops_and_leaves_no_snapshot_behind():
+    rollout = with_new_fields()
+    old = rollout.deploy(lean(FULL))
+    named, _ = started(dropping(lean(FULL)))
+    named.restore(old.snapshot())
+    adoption, _ = named.__quorate__.schema.decide([], is_complete=True, may_wait=False)
+
+    needs_snapshot = named.__quorate__.change_schema(adoption)
+
+    assert needs_snapshot
+    assert b"secret" not in b"".join(named.snapshot())
+
+
+@pytest.mark.parametrize(("name", "type"), [("legacy", "dict[int, str]"), ("note", "str")])
+def test_rename_of_a_field_that_not_all_replicas_have_had_needs_a_declaration(name, type):
+    rollout = with_new_fields()
+    renamed = FULL.replace(name, "typo")
+    declared = renamed.replace(f"typo: {type}", f"typo: Annotated[{type}, Was({name!r})]")
+
+    schema = rollout.start(renamed).__quorate__.schema
+
+    assert f'Annotated[..., Was("{name}")]' in schema.undeclared_rename()
+    assert "place" in schema.gaps.in_state
+    assert rollout.start(dropping(renamed)).__quorate__.schema.undeclared_rename() == ""
+    assert b"secret 1" in b"".join(rollout.deploy(declared).snapshot())
+
+
+def test_new_field_without_data_can_be_renamed():
+    rollout = Rollout(lean(FULL))
+    rollout.switch(rollout.start(FULL))
+
+    assert rollout.start(FULL.replace("legacy", "typo")).__quorate__.schema.undeclared_rename() == ""
+
+
+def test_rollback_may_bring_back_an_enum_member():
+    first = "Size = Enum('Size', 'S XL')" + lean(FULL) + "    size: Size = Size.S"
+    rollout = Rollout(first)
+    second = "Size = Enum('Size', 'S')" + dropping(FULL, "Size.XL") + "    size: Size = Size.S"
+    rollout.switch(rollout.start(second))
+    rollout.call("place", 1)
+
+    schema = rollout.start(first).__quorate__.schema
+
+    assert (schema.undeclared_rename(), schema.gaps.in_state) == ("", {})
+
+
+@pytest.mark.parametrize(("before", "after"), [("dict[int, str]", "list[str]"), ('str = ""', "int = 0")])
+def test_field_that_not_all_replicas_have_had_keeps_its_type_while_it_holds_data(before, after):
+    empty = Rollout(lean(FULL))
+    empty.switch(empty.start(FULL))
+    assert "place" in empty.start(FULL.replace(before, after)).__quorate__.schema.gaps.in_state
+
+    with pytest.raises(SchemaDiffers, match="holds data of type"):
+        with_new_fields().start(FULL.replace(before, after))
 
 
 @pytest.mark.parametrize(

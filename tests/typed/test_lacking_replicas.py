@@ -114,8 +114,8 @@ def test_unfinished_deploy_can_be_rolled_back_without_a_holder(shop):
     assert shop.call("pay", 20) == 110
 
 
-@pytest.mark.parametrize(("returning", "tips"), [(FIELD, [20]), (SHOP, [])], ids=["unfinished", "finished"])
-def test_new_field_keeps_its_data_until_a_rollback_is_finished(shop, returning, tips):
+@pytest.mark.parametrize("returning", [FIELD, SHOP], ids=["unfinished", "finished"])
+def test_new_field_keeps_its_data_in_a_rollback(shop, returning):
     shop.deploy(SHOP, "n2")
     shop.cluster.run_until(lambda: shop.holds("n1"))
     shop.deploy(returning, "n3")
@@ -123,7 +123,7 @@ def test_new_field_keeps_its_data_until_a_rollback_is_finished(shop, returning, 
 
     shop.deploy(FIELD, "n1", "n2", "n3")
 
-    assert [shop.machine(id).tips for id in ("n1", "n2", "n3")] == [tips] * 3
+    assert [shop.machine(id).tips for id in ("n1", "n2", "n3")] == [[20]] * 3
 
 
 def test_replicas_set_the_same_data_aside_although_no_command_has_run():

@@ -128,7 +128,8 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
             with opened_backup(copy if data.is_dir() else data) as backup:
                 typed = reloaded(backup.pieces, make)[0].__quorate__
                 findings += [("warning", each) for each in typed.schema.warnings()]
-                if problem := typed.objection() or migration_problem(load(make(), backup.pieces)):
+                objection = typed.objection() or typed.schema.undeclared_rename()
+                if problem := objection or migration_problem(load(make(), backup.pieces)):
                     findings.append(("problem", problem))
         except DirectoryInUse:
             end(UNUSABLE, f"{data} belongs to a running member; stop it, or check a file from quorate backup")

@@ -13,8 +13,11 @@ from quorate.actors.log import logger
 
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import TypedMachine
+    from quorate.raft.node import Node
 
     from ..safety.migration import Migration
+
+MAX_STALENESS = 2  # of a state that counts as the latest, in election timeouts; a staler member is not ready
 
 
 class Fitness:
@@ -27,9 +30,10 @@ class Fitness:
         seal_index: the last seal whose state it has checked.
     """
 
-    def __init__(self, typed: TypedMachine, migration: Migration) -> None:
+    def __init__(self, node: Node, typed: TypedMachine, migration: Migration) -> None:
         self.objection = ""
         self.seal_index = 0
+        self._node = node
         self._typed = typed
         self._release = typed.release
         self._migration = migration
@@ -43,7 +47,17 @@ class Fitness:
             return False
         if release.trust.is_certain and not self._has_met_certain_state:
             return True
-        return not self.objection and self._migration.is_untried
+        return not self.objection and (self._migration.is_untried or bool(self._undeclared_rename(is_sealed=False)))
+
+    def _undeclared_rename(self, is_sealed: bool) -> str:
+        """Return `SchemaInForce.undeclared_rename`, unless this replica has yet to catch up with the log."""
+        problem = self._typed.schema.undeclared_rename()
+        if not problem or is_sealed:
+            return problem
+        node = self._node
+        staleness_ms = node.reads.staleness_ms(node.now)
+        is_latest = staleness_ms is not None and staleness_ms <= MAX_STALENESS * node.config.election_timeout_ms
+        return problem if is_latest else ""
 
     def waive(self) -> None:
         """Record a pass without running a check. This is for the code in force, which has the state already."""
@@ -64,6 +78,7 @@ class Fitness:
         """
         is_certain = self._release.trust.is_certain
         problem = self._typed.objection() if is_certain else ""
+        problem = problem or self._undeclared_rename(is_sealed=bool(seal_index))
         if not problem and (seal_index or self._migration.is_untried):
             problem = self._migration.problem()
         if problem:

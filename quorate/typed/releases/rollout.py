@@ -98,7 +98,7 @@ class Rollout:
         self._due_ms: int | None = 0  # of the next periodic step; None outside a rollout
         self._described_term = 0
         self._is_leaving = False
-        self._fitness = Fitness(guard.typed, guard.migration)
+        self._fitness = Fitness(node, guard.typed, guard.migration)
         self._fetch_ms: int = node.now - MARK_MS  # when the last transfer began, and then when it ended
         self._fetch_took_ms = 0
         self._mixed_ms: int | None = None

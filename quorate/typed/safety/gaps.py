@@ -15,8 +15,8 @@ from .state_shape import StateShape, state_difference
 class Gaps:
     """One class's gaps. Each attribute maps the name of a command or an alarm to a part that the class lacks.
 
-    A part counts only once all replicas have had it. Otherwise, if the first members with a new release were lost
-    during a deploy, the remaining ones could not continue with the old release.
+    In a rollback, a part counts only once all replicas have had it. Otherwise, if the first members with a new release
+    were lost during a deploy, the remaining ones could not continue with the old release.
 
     Attributes:
         in_calls: the commands of which the class may reject a call that the code in force runs.
@@ -33,8 +33,10 @@ class Gaps:
         found = state_difference(live, own.schema)
         unnamed = {key for key in found.missing if not found.is_named(key, own.drops)}
         unwritten = unnamed | {old for old, _ in found.changed}
+        if shape.may_roll_back_to(own.schema):
+            unwritten &= shape.adopted(shared)
         self.in_state: dict[str, Key] = {}
-        for key in sorted(filter(live.is_field, unwritten & shape.lasting(shared))):
+        for key in sorted(filter(live.is_field, unwritten)):
             for _, field in live.of_state().roots(key):
                 self.in_state |= dict.fromkeys(shape.users.get(field, ()), key)
 

@@ -207,22 +207,40 @@ class SchemaInForce:
         """Describe the data that this class would abandon without having declared it, each with the remedy."""
         if self.schema is None or self.shape is None or self.state_fit is None or self.accepts_any:
             return []
-        found = self.state_fit.whole
-        own = self.own.extraction
         shape = self.shape
-        adopted = shape.adopted(self.schema)
         retyped = [
             f"{label(old)} holds data of type {shape.schema.part(old).text}, which this release would lose because it "
             "has another type there; keep that type, and add a new field"
-            for old, _ in found.changed
-            if old in self.filled and old in adopted | shape.kept
+            for old, _ in self.state_fit.whole.changed
+            if old in self.filled
         ]
-        return retyped + [
+        return retyped + self._abandoned(shape.adopted(self.schema))
+
+    def undeclared_rename(self) -> str:
+        """Describe the data that this class would abandon, if it has a field of its own and so is no rollback.
+
+        Unlike `losses`, this covers a field that not all replicas have had. So it is valid only for the latest state:
+        after an earlier one, a rollback may have set that field aside.
+        """
+        if not self.filled or self.shape is None or self.accepts_any:
+            return ""
+        problems = self._abandoned(self.filled)
+        return "" if not problems or self.shape.may_roll_back_to(self.own.extraction.schema) else "; ".join(problems)
+
+    def _abandoned(self, keys: set[Key]) -> list[str]:
+        """Describe those of some fields in force that hold data, and that this class neither has nor gives up."""
+        assert self.schema is not None
+        assert self.shape is not None
+        assert self.state_fit is not None
+        found = self.state_fit.whole
+        own = self.own.extraction
+        return [
             f"{label(key)} is missing, but holds data that this release would lose (in a rollback, the newer release "
-            f"has written it); put it back, or to discard the data, {how_to_drop(key)}"
-            for key in sorted((found.missing & self.filled & adopted) - shape.aside)
+            f'has written it); put it back, declare a new name with Annotated[..., Was("{key[1]}")], or to discard the '
+            f"data, {how_to_drop(key)}"
+            for key in sorted((found.missing & self.filled & keys) - self.shape.aside)
             if not found.is_named(key, own.drops)
-            and own.schema.oldest <= max(self.schema.oldest, shape.schema.part(key).since)
+            and own.schema.oldest <= max(self.schema.oldest, self.shape.schema.part(key).since)
         ]
 
     def warnings(self) -> list[str]:
@@ -234,15 +252,9 @@ class SchemaInForce:
         return self.shape.aside & self.state_fit.whole.missing if self.shape and self.state_fit else frozenset()
 
     def _dropped(self) -> list[Key]:
-        """Return the set-aside fields whose data this class may discard.
-
-        Those are the ones that it names in `drops`, and those from a release that never reached all replicas.
-        """
-        if self.state_fit is None or self.shape is None or not self.shape.aside:
-            return []
-        found = self.state_fit.whole
-        drops = self.own.extraction.drops
-        return [key for key in self._unwanted() if key not in self.shape.kept or found.is_named(key, drops)]
+        """Return the set-aside fields that this class names in `drops`."""
+        fit = self.state_fit
+        return [key for key in self._unwanted() if fit and fit.whole.is_named(key, self.own.extraction.drops)]
 
     def _discards(self) -> list[Key]:
         return sorted({*self._dropped(), *(self._unwanted() - self.filled)})

@@ -2,8 +2,7 @@
 
 When the code in force lacks a field that the state has, the field is *set aside*: it stays in the shape, and every
 replica carries its data along, so that a rollback can bring it back. That lasts until a release has the field again, or
-all replicas agree to drop it. Agreeing normally takes `drops`. But if the field never reached all replicas, as in a
-deploy that was rolled back halfway, it is enough that they all lack it.
+all replicas name it in `drops`.
 """
 
 from __future__ import annotations
@@ -38,28 +37,25 @@ class StateShape(NamedTuple):
     Attributes:
         schema: that of the code in force, plus the fields that are set aside.
         aside: those fields.
-        kept: the fields that are or were set aside after all replicas had had them.
         users: for each of the machine's fields, the methods of the code in force that refer to it.
         defaults: the `Extraction.stored_defaults` of the code in force.
     """
 
     schema: Schema
     aside: frozenset[Key] = frozenset()
-    kept: frozenset[Key] = frozenset()
     users: Mapping[str, list[str]] = {}
     defaults: Mapping[str, Mapping[str, bytes]] = {}
 
     @classmethod
     def of(cls, plain: Any) -> StateShape:
         """Rebuild a shape from `plain`."""
-        schema, aside, kept, users, defaults = plain
-        return cls(Schema.of(schema), frozenset(map(tuple, aside)), frozenset(map(tuple, kept)), users, defaults)
+        schema, aside, _, users, defaults = plain
+        return cls(Schema.of(schema), frozenset(map(tuple, aside)), users, defaults)
 
     def plain(self) -> list[Any]:
-        """Return the shape as msgpack types."""
+        """Return the shape as msgpack types. The third item lists the fields that a member of 0.4.0 must keep."""
         aside = sorted(map(list, self.aside))
-        kept = sorted(map(list, self.kept))
-        return [self.schema.plain(), aside, kept, self.users, self.defaults]
+        return [self.schema.plain(), aside, aside, self.users, self.defaults]
 
     def with_code(self, users: Any, defaults: Any) -> StateShape:
         """Return the shape with the `users` and `defaults` from the next code's offer.
@@ -81,16 +77,17 @@ class StateShape(NamedTuple):
         """Return the parts that all replicas have had, given the schema that they share."""
         return {key for _, key in state_difference(shared, self.schema).same}
 
-    def lasting(self, shared: Schema) -> set[Key]:
-        """Return the parts whose data only `drops` may discard."""
-        return self.adopted(shared) | self.kept
+    def may_roll_back_to(self, own: Schema) -> bool:
+        """Whether a class may be that of an earlier release: it stores no field that this shape lacks."""
+        found = state_difference(self.schema, own)
+        return not (found.changed or any(map(own.is_field, found.added)))
 
     def without(self, keys: Iterable[Key]) -> StateShape:
         """Return the shape after the data of some fields is discarded."""
         gone = set(keys)
-        return self._replace(schema=self.schema.without(gone), aside=self.aside - gone, kept=self.kept - gone)
+        return self._replace(schema=self.schema.without(gone), aside=self.aside - gone)
 
-    def switched(self, offer: Schema, shared: Schema) -> StateShape:
+    def switched(self, offer: Schema) -> StateShape:
         """Return the shape under the next code, without its `users` and `defaults`."""
         found = state_difference(self.schema, offer)
         parts = {owner: dict(own) for owner, own in offer.parts.items()}
@@ -105,17 +102,12 @@ class StateShape(NamedTuple):
                     parts[label] = {name: copied(each) for name, each in self.schema.parts[owner].items()}
             return part._replace(owners=[labels[owner] for owner in part.owners])
 
-        lasting = self.lasting(shared)
         aside = set()
-        kept = {new for old, new in found.same if old in self.kept}
         for key in sorted(filter(self.schema.is_field, found.missing)):
             for owner, name in found.counterparts(key):
                 parts[owner][name] = copied(self.schema.part(key))
                 aside.add((owner, name))
-                if key in lasting:
-                    kept.add((owner, name))
-        kept |= {(labels[owner], name) for owner, name in self.kept if owner in labels}
-        return StateShape(offer._replace(parts=parts), frozenset(aside), frozenset(kept))
+        return StateShape(offer._replace(parts=parts), frozenset(aside))
 
 
 class StateFit:
