@@ -27,11 +27,13 @@ class Deadline:
 
     Attributes:
         in_doubt: the error of an earlier attempt whose outcome is still unknown; None if there is none.
+        pending_switch: the switch of code for which the latest refusal was given, with its cause; else "".
     """
 
     def __init__(self, timeout: float, begun_s: float | None = None, now_s: Callable[[], float] | None = None) -> None:
         self.timeout_s = checked_timeout(timeout)
         self.in_doubt: OutcomeUnknown | None = None
+        self.pending_switch = ""
         self._now_s = now_s or VIRTUAL_CLOCK.get() or time.monotonic
         self._at = (self._now_s() if begun_s is None else begun_s) + self.timeout_s
 

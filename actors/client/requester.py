@@ -33,7 +33,7 @@ from quorate.raft.errors import (
     TermNotCommitted,
     TransferInProgress,
 )
-from quorate.raft.members.releases import PROVISIONAL
+from quorate.raft.members.releases import PROVISIONAL, SWITCH_PENDING
 
 from .deadline import SOON_S, Deadline, Pause
 
@@ -51,6 +51,19 @@ def _is_too_late(refusal: Exception, deadline: Deadline) -> bool:
     """Whether a retry would time out in the leader's backlog, and so turn a refusal into an unknown outcome."""
     has_time = deadline.left_s >= min(MAX_WAIT_S, deadline.timeout_s / 2)
     return not has_time and deadline.in_doubt is None and TOO_SLOW in str(refusal)
+
+
+def pending_switch(answer: Exception | None) -> str:
+    """Return what a member's answer says about a switch of code that keeps requests waiting, or ""."""
+    _, words, cause = str(answer).partition(SWITCH_PENDING)
+    return words + cause.removesuffix("; try again")
+
+
+def _brief(answer: Exception) -> str:
+    """Describe a member's answer, without the cause of a pending switch, which all members would repeat."""
+    if isinstance(answer, NodeStopped):
+        return answer.state
+    return SWITCH_PENDING if pending_switch(answer) else str(answer)
 
 
 def attempt_timeout_s(deadline: Deadline) -> float:
@@ -173,13 +186,15 @@ class Requester:
                 if once:
                     deadline.in_doubt = error
                 elif not read_only:
+                    if deadline.pending_switch and not deadline.left_s:
+                        raise OutcomeUnknown(deadline.pending_switch) from None
                     raise
             except NoEffect:
                 if deadline.in_doubt is not None:
                     raise deadline.in_doubt from None  # the refusal says nothing about earlier attempts
                 raise
             if not deadline.left_s:
-                if deadline.in_doubt is not None and (obstacle := self.leadership.obstacle()):
+                if deadline.in_doubt is not None and (obstacle := self._obstacle(deadline)):
                     raise OutcomeUnknown(obstacle)
                 raise deadline.in_doubt or self._unavailable("no leader accepted the request", deadline, answers)
 
@@ -212,6 +227,7 @@ class Requester:
                         answers[member] = TimedOut("no answer")
                 except (ReadFailed, NodeStopped) as failure:
                     answers[member] = failure.with_traceback(None)
+                    deadline.pending_switch = max(map(pending_switch, answers.values()), key=len)
                 if not deadline.left_s:
                     raise self._unavailable("no node served the read", deadline, answers)
             await self.loop.sleep(pause.take_s())
@@ -251,6 +267,7 @@ class Requester:
             except ProposalRefused as refusal:
                 answers[member] = refusal
                 if not unasked or not isinstance(refusal, (NotLeader, NodeStopped)):
+                    deadline.pending_switch = pending_switch(refusal)
                     raise
                 refusal.__traceback__ = None  # its frames hold `answers`, which would make a reference cycle
                 hint = refusal.leader if isinstance(refusal, NotLeader) else None
@@ -259,14 +276,14 @@ class Requester:
                 self._leader = member
                 return result
 
+    def _obstacle(self, deadline: Deadline) -> str:
+        return self.leadership.obstacle() or deadline.pending_switch
+
     def _unavailable(self, what: str, deadline: Deadline, answers: dict[str, Exception]) -> Unavailable:
         # Remote nodes are known by address until they report their ids.
         answers = {member: answers[member] for member in self._members() if member in answers} or answers
-        attempts = {
-            member: answer.state if isinstance(answer, NodeStopped) else str(answer)
-            for member, answer in answers.items()
-        }
-        advice = self.leadership.obstacle() or self._advice(answers)
+        attempts = {member: _brief(answer) for member, answer in answers.items()}
+        advice = self._obstacle(deadline) or self._advice(answers)
         return Unavailable(what, deadline.timeout_s, attempts, *([] if advice is None else [advice]))
 
     def _advice(self, answers: dict[str, Exception]) -> str | None:

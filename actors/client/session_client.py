@@ -36,7 +36,7 @@ from quorate.raft.machines.session_table import (
 )
 
 from .deadline import MAX_BACK_OFF_S, Deadline, Pause
-from .requester import Requester
+from .requester import Requester, pending_switch
 
 _ALLOW_MORE = "raise the limit (SessionLimits; for daemons see quorate serve --help)"
 
@@ -214,8 +214,8 @@ class SessionClient:
             raise OutcomeUnknown(reason) from None
         except OutcomeUnknown as error:
             deadline.in_doubt = error
-        except RaftError:
-            pass  # refused; `Requester` handles every kind of refusal
+        except RaftError as refusal:  # `Requester` handles every kind
+            deadline.pending_switch = pending_switch(refusal)
         else:
             return reply
         return None
@@ -293,6 +293,7 @@ class SessionClient:
         """Take over a command sent by `start`, after an error or an unusual reply."""
         if isinstance(error, OutcomeUnknown):
             deadline.in_doubt = error
+        deadline.pending_switch = pending_switch(error)
         try:
             try:
                 value = await self._call(session, sequence, command, deadline, reply)

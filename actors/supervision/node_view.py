@@ -267,9 +267,9 @@ class NodeView:
         return self._replay is not None and self._replay.is_replacing
 
     @property
-    def replay_refusal(self) -> str:
-        """Why no replica of a typed machine can take the state over, or ""."""
-        return "" if self._replay is None else self._replay.refusal
+    def replay_obstacle(self) -> str:
+        """Why a typed machine's replica cannot get the state, or what a switch of its code waits for; or ""."""
+        return "" if self._replay is None else self._replay.obstacle
 
     def why_machine_not_ready(self) -> str:
         """Return why a typed machine keeps this member from being ready, or ""."""

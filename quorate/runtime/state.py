@@ -88,13 +88,13 @@ class State:
             return f"no leader is known: {missing}" if missing else "no leader is known"
         if status.configuration.feature_level < MIN_LEVEL:
             advice = MACHINE_HOLDS_LEVEL if self._actor.holds_level else UPGRADE_FIRST
-            return self._actor.replay_refusal or LEVEL_TOO_LOW.format(status.configuration.feature_level, advice)
+            return self._actor.replay_obstacle or LEVEL_TOO_LOW.format(status.configuration.feature_level, advice)
         if not self._actor.has_state:
             return ""  # a witness serves only other members
         staleness_ms = self._actor.staleness_ms()
         is_stale = staleness_ms is None or staleness_ms > 2 * self._settings.election_timeout_ms
         if is_stale or not self._actor.has_replayed or status.feature_level < MIN_LEVEL:
-            return self._actor.replay_refusal or f"it has not caught up with {status.leader}"
+            return self._actor.replay_obstacle or f"it has not caught up with {status.leader}"
         return self._actor.why_machine_not_ready()
 
     @property

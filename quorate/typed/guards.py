@@ -271,6 +271,11 @@ class Guards(CheckedMachine):
         """Why this member's release cannot get the state, or ""; see `Rollout.refusal`."""
         return self.replay.why_no_transfer() or self.rollout.refusal
 
+    @property
+    def obstacle(self) -> str:
+        """What keeps this member from catching up: a refusal, or else a pending switch; or ""."""
+        return self.refusal or self.rollout.pending_switch
+
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""
         return self.rollout.status() | {"heals": self.healing.count} if self._release.code else None

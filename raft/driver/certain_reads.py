@@ -40,12 +40,12 @@ class CertainReads(MachineReads):
             if self.needs_this_release(read) and len(self.parked) < config.max_pending_reads:
                 self.parked.append((due_ms, read))
             else:
-                fail(read, PROVISIONAL)
+                fail(read, self._why_not_served())
 
     def capture(self):
         """Return the content of a backup. Further entries may have been applied since it was ready."""
         if not (self._typed.release.trust.is_authoritative or self._can_serve()):
-            raise ReadFailed(PROVISIONAL)
+            raise ReadFailed(self._why_not_served())
         return super().capture()
 
     def needs_this_release(self, read: object) -> bool:
@@ -61,13 +61,17 @@ class CertainReads(MachineReads):
             self.parked = []
         while self.parked and (self.is_leaving or self.parked[0][0] <= self._node.now):
             _, read = self.parked.pop(0)
-            fail(read, PROVISIONAL)
+            fail(read, self._why_not_served())
 
     def abandon(self, reason: str) -> None:
         """Fail all reads, because the node stops."""
         self.ready += [read for _, read in self.parked]
         self.parked = []
         super().abandon(reason)
+
+    def _why_not_served(self) -> str:
+        pending_switch = self._machine.rollout.pending_switch
+        return f"{PROVISIONAL}, and {pending_switch}" if pending_switch else PROVISIONAL
 
     def _can_serve(self) -> bool:
         if self._node.snapshots.restoring is not None:

@@ -1,7 +1,7 @@
 """The actor as servers run it: with every optional feature. Boards build a bare `RaftActor` to save memory."""
 
 from ..changes import REMOVED
-from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers
+from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers, TransferInProgress
 from ..machines.session_commands import COMPARE, WHOLE_STATE_KINDS
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.leader_loss import FastFailover
@@ -190,6 +190,7 @@ class TypedActor(SharingActor):
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
     __slots__ = (
         "_audit",
+        "_held_ms",
         "_in_force",
         "_rollout",
         "_source",
@@ -225,6 +226,7 @@ class TypedActor(SharingActor):
         self._in_force = sessions.typed.release
         machine.join(self.work, snapshots, fetch, reads, lambda: comparison.diverged, ports[3].read_snapshot)
         self._rollout = machine.rollout
+        self._held_ms: "int | None" = None  # since when the held requests have waited
         self._audit = machine.audit
         node.gate = self
         if sessions.typed.migrates:
@@ -410,12 +412,32 @@ class TypedActor(SharingActor):
         except StateDiffers:
             self._machine.forget()
             raise
+        if self._held:
+            self._refuse_held(self.node.now)
+        else:
+            self._held_ms = None
         if self._held and not self._must_hold(self.node.now):
             self._wake()
         elif work.is_busy:
             self._wake_by(work.due_ms)
         elif meter.settled_index != self.node.log.applied_index and meter.due_ms < (self.deadline or NEVER_MS):
             self._wake_by(meter.due_ms)
+
+    def _refuse_held(self, now: int) -> None:
+        """Tell the clients of the held requests why they wait, if a switch is slow or refused. They then try again."""
+        if self._held_ms is None:
+            self._held_ms = now
+        rollout = self._rollout
+        is_due = rollout.refusal or now - self._held_ms >= self.node.config.election_timeout_ms
+        if not (is_due and rollout.pending_switch):
+            return
+        # Clients of every version retry this kind of refusal.
+        refusal = TransferInProgress.received(rollout.pending_switch, {"target": self.node.id})
+        held = self._held
+        self._held = []
+        self._held_ms = self._backlog.held_index = None
+        for proposal in held:
+            proposal.settle(refusal, None, 0, len(proposal.commands))
 
     def _measure(self, now: int) -> None:
         if self._machine.replay.is_replaying or self.last_snapshot.is_stopping:

@@ -7,6 +7,7 @@ from ..messages import Message
 
 REPORT, PLAN, RESULTS, PRESENT = KINDS = (0, 1, 2, 3)
 PROVISIONAL = "this member's state is provisional, because it has not run the code in force"
+SWITCH_PENDING = "a switch between releases is pending"  # in a refusal; a colon and the cause follow
 MAX_LABEL_BYTES = 128  # of a release; any commit hash or image tag fits
 
 

@@ -31,6 +31,7 @@ from quorate.raft.errors import (
     TransferRefused,
 )
 from quorate.raft.events.observer import RoleChanged
+from quorate.raft.members.releases import SWITCH_PENDING
 from quorate.raft.membership import Configuration
 
 MEMBERS = ("n1", "n2", "n3")
@@ -283,6 +284,29 @@ def test_later_rejection_leaves_an_earlier_attempt_in_doubt(leadership):
 def test_timeout_must_be_a_number_of_seconds(leadership, timeout):
     with pytest.raises(InvalidConfig, match="timeout is .* a number of seconds, 0 or more"):
         Requester(lambda: MEMBERS, Members().submit, leadership).call(b"", timeout)
+
+
+SWITCHING = TransferInProgress.received(f"{SWITCH_PENDING}: it waits for n3", {"target": "n1"})
+
+
+@pytest.mark.contract("T5")
+@pytest.mark.parametrize("how", [{}, {"once": True}, {"read_only": True}], ids=str)
+@pytest.mark.parametrize("last", [SWITCHING, SILENCE], ids=["refused", "held"])
+def test_error_names_a_pending_switch(leadership, last, how):
+    requester = Requester(lambda: MEMBERS, Members(n1=[SWITCHING, last]).submit, leadership)
+
+    with pytest.raises(OutcomeUnknown if last is SILENCE and "read_only" not in how else Unavailable) as caught:
+        run(requester.ask(b"", Deadline(0.2), **how))
+    assert str(caught.value).count("it waits for n3") == 1
+    assert "majority" not in str(caught.value)
+
+
+@pytest.mark.contract("T5")
+def test_error_does_not_name_the_switch_of_a_leader_that_has_stepped_down(leadership):
+    members = Members(n1=[SWITCHING, NotLeader(None)], n2=[NotLeader(None)], n3=[NotLeader(None)])
+
+    with pytest.raises(Unavailable, match="is a majority of the members up"):
+        Requester(lambda: MEMBERS, members.submit, leadership).call(b"", 0.2)
 
 
 def test_transferring_leader_is_retried_after_a_short_delay(leadership):

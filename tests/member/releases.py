@@ -12,7 +12,7 @@ def _versions(directory):
     return {file.name: (file.stat().st_size, file.stat().st_mtime_ns) for file in directory.iterdir()}
 
 
-def _copy_if_still(directory, copy):
+def copy_if_still(directory, copy):
     """Return a copy of a running member's directory, or None if it changed meanwhile: no crash leaves such a mix."""
     shutil.rmtree(copy, ignore_errors=True)
     try:
@@ -36,5 +36,5 @@ class Host:
             result = work(member.calls)
             if crashes:  # the next release gets the files as they are now
                 copy = next(self._folders)
-                self._data = until(lambda: _copy_if_still(self._data, copy), "a pause between writes")
+                self._data = until(lambda: copy_if_still(self._data, copy), "a pause between writes")
             return result

@@ -22,6 +22,11 @@ def _in_audit(name: str, before: str, after: str) -> Mutation:
 
 DEPLOYS = (
     Mutation(
+        "leader keeps a waiting caller uninformed",
+        (("raft/driver/server.py", "is_due = rollout.refusal or now", "is_due = rollout.refusal and now"),),
+        "tests/deploys/test_waiting_callers.py",
+    ),
+    Mutation(
         "audit heals towards the majority of states, whatever the replays say",
         (
             (

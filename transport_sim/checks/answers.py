@@ -10,6 +10,7 @@ from typing import Any
 from quorate.raft import errors
 from quorate.raft.driver import requests
 from quorate.raft.entries import OVERHEAD_BYTES
+from quorate.raft.members.releases import SWITCH_PENDING
 from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
 
@@ -124,6 +125,8 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
             holds = log.pending_bytes == error.pending_bytes > error.limit_bytes - OVERHEAD_BYTES - len(request)
         case errors.NoSpace():
             holds = space.is_full and OVERHEAD_BYTES + len(request) == error.size_bytes > error.room_bytes
+        case errors.TransferInProgress() if SWITCH_PENDING in str(error):
+            holds = node.leading is not None
         case errors.TransferInProgress():
             holds = node.transfer is not None and node.transfer.target == error.target
         case errors.TransferRefused() if request != node.id and members.may_lead(request) and node.transfer is None:

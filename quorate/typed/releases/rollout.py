@@ -12,7 +12,7 @@ from quorate.actors.log import logger
 from quorate.raft.errors import ProposalRefused
 from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
 from quorate.raft.members.machine_versions import other_replicas
-from quorate.raft.members.releases import PLAN, PRESENT, REPORT, RESULTS, ReleaseNote
+from quorate.raft.members.releases import PLAN, PRESENT, REPORT, RESULTS, SWITCH_PENDING, ReleaseNote
 
 from . import reports
 from .entries import Seal, backwards
@@ -168,6 +168,15 @@ class Rollout:
     def refusal(self) -> str:
         """Why no replica can take the state over, or ""."""
         return self._current_plan().refusal
+
+    @property
+    def pending_switch(self) -> str:
+        """What to tell the callers that a switch keeps waiting, or "" if there is no such switch."""
+        plan = self._current_plan()
+        if not plan.is_switching:
+            return ""
+        cause = plan.refusal or f"it waits for {plan.waits_for}; if that lasts, run `quorate status`"
+        return f"{SWITCH_PENDING}: {cause}"
 
     @property
     def is_working(self) -> bool:
