@@ -11,7 +11,7 @@ from itertools import permutations
 
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.machines.session_commands import MACHINE_LEVEL, plain, stamp
-from quorate.raft.members.state_comparison import PROMPT_LEVEL
+from quorate.raft.machines.state_digest import PROMPT_LEVEL
 from quorate.transport_sim.checks.quorums import suffices
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
@@ -212,12 +212,17 @@ class Epilogue:
         scheduler.run_until(scheduler.now_us + timeouts * self._timeout_us, done)
 
 
+def _has_quick_snapshots(host: Host) -> bool:
+    snapshots = None if host.actor is None else host.actor.behaviour.snapshots
+    return snapshots is None or snapshots.is_unobtrusive()
+
+
 def diverge(cluster: Cluster, members: list[Host]) -> None:
     """Corrupt a follower. It must stop if there is a majority against it; otherwise the leader must report it."""
     rng, setting, level = cluster.rng.fork("divergence"), cluster.setting, members[0].feature_level
     states = {host: host.sessions.state for host in members if host.sessions is not None}
     has_timer = setting.compare_ms and level >= PROMPT_LEVEL
-    can_compare = len(states) > 1 and level >= MACHINE_LEVEL and all(state.is_cheap() for state in states.values())
+    can_compare = len(states) > 1 and level >= MACHINE_LEVEL and all(map(_has_quick_snapshots, states))
     if setting.boards or not can_compare or not (has_timer or rng.happens(DIVERGENCE_SHARE)):
         return
     victim = rng.pick([host for host in states if host is not cluster.leader()])

@@ -79,7 +79,7 @@ def member_state(
     core.skipped = skipped
     configurations = _log(found).configurations
     core.follow_levels(lambda index: configurations.at(index).feature_level)
-    core.state.is_outdated = lambda index, stamp_ms: True  # there are no other replicas to compare with
+    core.state.min_index = None  # there are no other replicas to compare with
 
     def content() -> Iterator[bytes]:
         done = stored.size if stored is not None else 0

@@ -3,7 +3,7 @@
 Whatever follows the last snapshot is replayed by the next release, and many programs end on SIGTERM without a handler.
 """
 
-from ..members.state_comparison import PROMPT_LEVEL
+from ..machines.state_digest import PROMPT_LEVEL
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

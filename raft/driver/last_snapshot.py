@@ -8,7 +8,7 @@ those which it has are committed. It still votes and takes other entries: a new 
 """
 
 from ..entries import COMMAND
-from ..members.state_comparison import PROMPT_LEVEL
+from ..machines.state_digest import PROMPT_LEVEL
 from ..messages import Append
 
 TYPE_CHECKING = False

@@ -498,8 +498,7 @@ def server_actor(
     if getattr(machine, "setup", None) is not None:
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):
-        machine.state.is_cheap = snapshots.is_unobtrusive
-        duties.append(StateComparison(node, machine.state, sessions and sessions.digest_done))
+        duties.append(StateComparison(node, machine.state, snapshots.is_unobtrusive, sessions and sessions.digest_done))
     return (SharingActor if sessions is None else TypedActor)(
         lock,
         node,

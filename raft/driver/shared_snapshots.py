@@ -8,7 +8,7 @@ failing. The state is captured for it, once for all that wait; and for copies to
 from ..entries import COMMAND, NOOP
 from ..errors import ReadFailed
 from ..machines.session_commands import CHECK, COMPARE, EXPECT
-from ..members.state_comparison import PROMPT_LEVEL
+from ..machines.state_digest import PROMPT_LEVEL
 from .machine_reads import RESTORING
 
 TYPE_CHECKING = False

@@ -15,7 +15,7 @@ Boards omit this module to save memory, so a failed snapshot stops the node ther
 
 from ..back_off import BackOff
 from ..errors import TransferRefused
-from ..members.state_comparison import PROMPT_LEVEL
+from ..machines.state_digest import PROMPT_LEVEL
 from ..quorum import reached
 from ..snapshots import PATIENCE
 

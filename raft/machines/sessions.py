@@ -8,7 +8,6 @@ before, under any leader, the wrapper returns the original reply, and the state 
 from ..entries import COMMAND
 from ..errors import ReadFailed
 from ..features import BASE_LEVEL, FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL, TRANSACTION_LEVEL
-from ..members.state_comparison import PROMPT_LEVEL
 from . import result_codec, revocations, sections
 from .capabilities import Capabilities
 from .chunks import chunks_of
@@ -48,7 +47,7 @@ from .session_commands import (
 from .session_table import APPLIED, EXPIRED, INVALID, UNSUPPORTED, Reply, SessionLimits, SessionTable
 from .side_store import SECTION, NoSideStore, SideStore
 from .snapshot_reader import MalformedSnapshot, Reader
-from .state_digest import StateDigest
+from .state_digest import PROMPT_LEVEL, StateDigest
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

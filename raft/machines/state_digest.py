@@ -16,8 +16,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from ..log import Log
     from .protocols import TypedMachine
 
+PROMPT_LEVEL = 5  # from this feature level on, a timer and certain events also bring comparisons
 EVERY_ENTRIES = 100_000
 EVERY_MS = 60_000
 EVERY_BYTES = 1 << 23  # the comparison interval is scaled by the state's size in these units
@@ -42,8 +44,8 @@ class StateDigest:
         every_entries: the number of entries between comparisons of a small state.
         every_ms: the same interval in milliseconds, while there are writes; 0 to compare by `every_entries` alone.
         size_factor: stretches the comparison interval for a large state, to keep the cost per command fixed.
-        is_cheap: returns whether a snapshot is quick to take. A slow one would stall all members at the same time.
-        is_outdated: returns whether the comparison at a given entry and log time is too old to be worth computing.
+        min_index: the comparisons before this entry are skipped; None to skip all, as a spare replica does.
+        log: the member's log, if comparisons that are long past are to be skipped too; see `is_outdated`.
         typed: the machine, if it is typed. Each exception that it catches calls for a comparison.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
         wants_snapshot: whether a snapshot is needed so that the next start does not replay the entries applied so far.
@@ -58,8 +60,8 @@ class StateDigest:
         self.every_entries = EVERY_ENTRIES
         self.size_factor = 1
         self.every_ms = EVERY_MS
-        self.is_cheap: Callable[[], bool] = _always
-        self.is_outdated: Callable[[int, int], bool] = lambda index, stamp_ms: False
+        self.min_index: int | None = 0
+        self.log: Log | None = None
         self.typed: TypedMachine | None = None
         self.suspect_index: int | None = None
         self.wants_snapshot = False
@@ -79,6 +81,15 @@ class StateDigest:
     def suspect(self, index: int = 0) -> None:
         """Request a state comparison after this entry."""
         self.suspect_index = max(index, self.suspect_index or 0)
+
+    def is_outdated(self, index: int, stamp_ms: int) -> bool:
+        """Whether to skip a comparison. A member skips one that is over a period old, so that a restart is quick."""
+        if self.min_index is None or index < self.min_index:
+            return True
+        log = self.log
+        if log is None or log.configurations.at(index).feature_level < PROMPT_LEVEL:
+            return False
+        return 0 < self.every_ms < log.last_stamp_ms - stamp_ms
 
     def differs(self, one: int, other: int) -> bool:
         """Whether two digests prove that the states differ. Digests with different field layouts prove nothing."""
@@ -159,7 +170,3 @@ class StateDigest:
     def _compare(self) -> None:
         if self.value is not None and self._expected is not None and self.differs(self.value, self._expected):
             raise errors.StateDiffers(self.index)
-
-
-def _always() -> bool:
-    return True

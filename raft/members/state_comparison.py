@@ -11,6 +11,7 @@ because the next start might replay that command with fixed code.
 """
 
 from ..errors import ProposalRefused
+from ..machines.state_digest import PROMPT_LEVEL
 from ..messages import Message, is_number
 from ..snapshot import MAX_FINGERPRINT
 from .machine_versions import MACHINE_LEVEL
@@ -19,7 +20,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..node import Node
 
-PROMPT_LEVEL = 5
 REQUEST = 0  # sent in place of a digest to request a comparison
 PROMPT_PER_PERIOD = 12  # rate limit per timer period, for requested comparisons and for snapshots
 LONG_SNAPSHOT_FACTOR = 60  # requested snapshots are this many times rarer if they stall the node
@@ -53,14 +53,16 @@ class StateComparison:
 
     Args:
         state: the state machine's `state` attribute (see `ports.StateMachine`).
+        is_cheap: returns whether a snapshot is quick to take. A slow one would stall all members at the same time.
         is_taken: if given, called when a digest is complete; returns whether another duty reports it.
     """
 
-    def __init__(self, node: "Node", state, is_taken=None) -> None:
-        self._is_taken = is_taken
+    def __init__(self, node: "Node", state, is_cheap, is_taken=None) -> None:
         node.extensions[DigestReport] = self
         self._node = node
         self._state = state
+        self._is_cheap = is_cheap
+        self._is_taken = is_taken
         self._asked_index = 0  # last log index when this leader last proposed a comparison or an outcome
         self._reports: "dict[str, int]" = {}
         self._reported_index = 0  # the log index that `_reports` refers to
@@ -72,7 +74,7 @@ class StateComparison:
         self._prompt_ms = 0  # earliest time for the next requested comparison
         self._snapshot_ms = 0  # earliest time for the next requested snapshot
         self._failures = 0
-        state.is_outdated = self._is_outdated
+        state.log = node.log
         if node.log.last_index:
             state.suspect(node.log.last_index)
 
@@ -103,7 +105,7 @@ class StateComparison:
         if state.wants_snapshot and self._snapshot_ms <= now:
             state.wants_snapshot = False
             node.snapshots.goal = node.log.applied_index
-            self._snapshot_ms = now + self._pause_ms * (1 if state.is_cheap() else LONG_SNAPSHOT_FACTOR)
+            self._snapshot_ms = now + self._pause_ms * (1 if self._is_cheap() else LONG_SNAPSHOT_FACTOR)
         elif state.is_running:
             if not state.advance():
                 return
@@ -158,13 +160,7 @@ class StateComparison:
         else:
             return None
         is_ready = state.is_possible and node.features.level >= MACHINE_LEVEL and node.snapshots.restoring is None
-        return due_ms if is_ready and state.is_cheap() else None
-
-    def _is_outdated(self, index: int, stamp_ms: int) -> bool:
-        """Whether to skip a comparison that is over one period old, so that a restart does not repeat each one."""
-        log = self._node.log
-        is_old: bool = 0 < self._state.every_ms < log.last_stamp_ms - stamp_ms
-        return is_old and log.configurations.at(index).feature_level >= PROMPT_LEVEL
+        return due_ms if is_ready and self._is_cheap() else None
 
     def _report(self, index: int, digest: int, now: int) -> None:
         node = self._node

@@ -32,7 +32,7 @@ WORKERS = (
     _bug("no entries are held for a restore", "owner", "self._feed.hold()", "pass", _COPYING),
     _bug("entries are held without a limit", "copies", " and self._held_bytes < MAX_HELD_BYTES", "", _COPYING),
     _bug("a copy is sent more than it can take", "copies", "if self.is_throttled or ", "if ", _COPYING),
-    _bug("a copy repeats old comparisons", "copies", "stamp_ms: not self.was_current", "stamp_ms: False", _COPIES),
+    _bug("a copy repeats old comparisons", "copies", "min_index = None", "min_index = 0", _COPIES),
     _bug("an old restore ends a new snapshot", "copies", "if number == self._number:", "if True:", _COPIES),
     _bug("the youngest process runs the jobs", "owner", "chosen = min(", "chosen = max("),
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),

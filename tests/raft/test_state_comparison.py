@@ -6,9 +6,9 @@ import pytest
 
 from quorate.raft.changes import REMOVED, Change
 from quorate.raft.entries import COMMAND
-from quorate.raft.machines.state_digest import StateDigest
+from quorate.raft.machines.state_digest import PROMPT_LEVEL, StateDigest
 from quorate.raft.members.checksum_comparison import RESULTS, STATE, ChecksumComparison, ChecksumReport
-from quorate.raft.members.state_comparison import PROMPT_LEVEL, DigestReport, StateComparison
+from quorate.raft.members.state_comparison import DigestReport, StateComparison
 from tests.raft.member import Member, leading
 
 
@@ -24,7 +24,7 @@ def test_removed_leader_still_compares_the_other_members():
         leader.echo("bcd")
     assert leader.role == "leader"
     state = StateDigest(lambda: [b"state"])
-    comparison = StateComparison(node, state)
+    comparison = StateComparison(node, state, is_cheap=lambda: True)
 
     state.begin(1)
     comparison.settle(leader.now)  # its own digest is the first, and does not count
@@ -66,7 +66,7 @@ def test_results_that_a_member_of_0_4_reports_are_ignored():
 def test_digest_report_is_validated_like_any_other_message():
     leader = leading("abc")
     node, term = leader.node, leader.node.term
-    StateComparison(node, StateDigest(lambda: [b"state"]))
+    StateComparison(node, StateDigest(lambda: [b"state"]), is_cheap=lambda: True)
 
     leader.hear(DigestReport("b", term, 0, 7), DigestReport("x", term + 1, 1, 7))
     assert (node.dropped, node.term) == ({"malformed": 1, "stranger": 1}, term)
@@ -90,7 +90,7 @@ def test_old_comparison_is_skipped_only_where_a_timer_brings_the_next_one(level)
     node.log.append(1, COMMAND, b"", stamp_ms=5000)
     state = StateDigest(lambda: [b"state"])
     state.every_ms = 1000
-    StateComparison(node, state)
+    StateComparison(node, state, is_cheap=lambda: True)
 
     assert state.is_outdated(1, 0) == (level == PROMPT_LEVEL)
     assert not state.is_outdated(1, 4000)

@@ -23,8 +23,8 @@ from quorate.raft.driver.server import TypedActor, server_actor
 from quorate.raft.errors import MachineDiffers, ProgramTooOld, ProposalRefused, QuorateError, ReadFailed, StorageFailed
 from quorate.raft.events import observer as events
 from quorate.raft.machines.sessions import SessionMachine
+from quorate.raft.machines.state_digest import PROMPT_LEVEL
 from quorate.raft.members.leader_loss import MemberDown
-from quorate.raft.members.state_comparison import PROMPT_LEVEL
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Message
 from quorate.raft.node import Node

@@ -459,7 +459,7 @@ class Attachment(MemberConnections, Receiver):
         copy = self.copy
         is_current = copy is not None and not copy.is_replaying and copy.index >= node.applied_index
         if copy is not None and is_current:
-            copy.was_current = True
+            copy.note_current()
         is_serving = not node.is_removed and not node.yield_reason
         self.readable = copy if is_current and is_serving else None
         node.signals.batch.fire()  # last: this lets writes return, and their callers may then read locally

@@ -331,7 +331,7 @@ class Copy:
         self._expected = download.expected if self.is_replaying else ()  # the owner's checksums at a later entry
         self._level = FEATURE_LEVEL  # that of the entry which is being applied
         sessions.follow_levels(lambda index: self._level)
-        sessions.state.is_outdated = lambda index, stamp_ms: not self.was_current
+        sessions.state.min_index = None
         sessions.skipped = download.skipped
         if sessions.typed is not None:
             sessions.typed.silence()  # the owner logs the commands that fail
@@ -341,6 +341,11 @@ class Copy:
     def restores_in_slices(self) -> bool:
         """Whether `restore` pauses. A user's own method may not."""
         return self._sessions.typed is not None or type(self.machine) is KeyValue
+
+    def note_current(self) -> None:
+        """Record that this copy has caught up with the owner."""
+        self.was_current = True
+        self._sessions.state.min_index = 0
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         sessions = self._sessions

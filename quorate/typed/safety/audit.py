@@ -188,7 +188,7 @@ class Audit:
         level = base.level
         isolate(spare)
         spare.follow_levels(lambda index: level)
-        spare.state.is_outdated = lambda index, stamp_ms: index != last_index
+        spare.state.min_index = last_index
         try:
             if base.chunks is not None:
                 spare.restore(base.chunks)

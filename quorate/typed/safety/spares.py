@@ -12,7 +12,7 @@ def isolate(spare: SnapshotSessionMachine) -> None:
     assert spare.typed is not None
     spare.typed.silence()
     spare.typed.checksums.is_judged = False
-    spare.state.is_outdated = lambda index, stamp_ms: True
+    spare.state.min_index = None
 
 
 def discard(spare: SnapshotSessionMachine) -> None:

@@ -42,7 +42,7 @@ def test_states_are_compared_on_time_and_never_without_a_cause(seed):
             drill.client.add()
         if len(drill.stamps_ms(COMPARE)) != known + 2:
             raise InvariantError("M16", "the states are not compared after every four entries")
-        leader.sessions.state.is_cheap = lambda: False
+        leader.actor.behaviour.snapshots.is_short = lambda: False
         follower.restart()
         drill.expect_entries("M16", COMPARE, 0, 3)
 
