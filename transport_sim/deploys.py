@@ -10,7 +10,6 @@ from quorate.actors.storage.policy import NEVER
 from quorate.raft.errors import MachineDiffers
 from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.machines.session_commands import plain
-from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.transport_sim.faults.fault_profile import FaultProfile
 from quorate.transport_sim.faults.injector import Injector
 from quorate.transport_sim.faults.rolling import RollingRestart
@@ -155,7 +154,7 @@ class Deploys:
         restores = victim.machine.inner._inside.release.restores
 
         def check_blame(host: Host) -> None:
-            listed = getattr(host.node.extensions.get(ChecksumReport), "diverged", ())
+            listed = () if host.sessions is None else host.sessions.state.diverged
             # Without a majority, a corrupt leader goes by its own state.
             if host is not victim and (healthy := sorted({*listed} - {victim.id})):
                 raise InvariantError("M16", f"{host.id} lists healthy members as diverged: {healthy}")

@@ -11,7 +11,6 @@ from quorate.raft.machines.revocations import Revocations
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.bootstrap import Bootstrapper
-from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.raft.membership import Configuration, Configurations
 from quorate.raft.node import Node
 from quorate.raft.status import Status
@@ -253,8 +252,7 @@ class NodeView:
         """The members that failed their last state comparison; known only to the leader (contract M16)."""
         if self._sessions is None or self._node.leading is None:
             return ()
-        diverged = [*self._sessions.state.diverged, *getattr(self._node.extensions.get(ChecksumReport), "diverged", ())]
-        return tuple(id for id in self._node.configuration.members if id in diverged)
+        return tuple(id for id in self._node.configuration.members if id in self._sessions.state.diverged)
 
     @property
     def own_queries(self) -> list[str]:

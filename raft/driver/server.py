@@ -224,7 +224,7 @@ class TypedActor(SharingActor):
         fetch = StateFetch(node, snapshots, self._restore_fetched)
         self._source = StateSource(node, ports[3], snapshots)
         self._in_force = sessions.typed.release
-        machine.join(self.work, snapshots, fetch, reads, lambda: comparison.diverged, ports[3].read_snapshot)
+        machine.join(self.work, snapshots, fetch, reads, lambda: sessions.state.diverged, ports[3].read_snapshot)
         self._rollout = machine.rollout
         self._held_ms: "int | None" = None  # since when the held requests have waited
         self._audit = machine.audit

@@ -49,7 +49,7 @@ class StateDigest:
         typed: the machine, if it is typed. Each exception that it catches calls for a comparison.
         suspect_index: set if the state needs a comparison after this entry, for instance because it was restored.
         wants_snapshot: whether a snapshot is needed so that the next start does not replay the entries applied so far.
-        diverged: the members whose digests differed while this member was leader.
+        diverged: the members that differed in their last comparison while this member was leader.
     """
 
     def __init__(self, snapshot: "Callable[[], Iterable[bytes]] | None") -> None:

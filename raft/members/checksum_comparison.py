@@ -8,12 +8,16 @@ A member that differs from such a majority gives its state up, although code out
 others alike. So from `TRANSACTION_LEVEL` on, an *audit* comes first. The leader logs a verdict of the kind `AUDIT`,
 which binds nobody. Unless it says that the states agree, each member replays its log up to the comparison
 (`quorate.typed.safety.audit`), and reports the table of that replay. `_Audit` draws the binding verdict from those.
+
+Only this judgement catches a majority that is wrong, and only it lets a replica heal. It needs fields to name, and
+commands that can be replayed on a spare replica, so other machines get the plain one in `state_comparison.py`.
 """
 
 from ..errors import ProposalRefused
 from ..features import TRANSACTION_LEVEL
 from ..machines.session_commands import verdict
 from ..messages import Message, is_number
+from .tally import Tally
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,16 +45,6 @@ class ChecksumReport(Message):
     def _body_problem(self) -> "str | None":
         is_valid = type(self.kind) is int and self.kind in KINDS and is_number(self.index, 1)
         return None if is_valid and type(self.table) is bytes else "it must have a kind, an index and a table"
-
-
-class _Tally:
-    """The reports for the latest comparison."""
-
-    def __init__(self) -> None:
-        self.index = 0
-        self.tables: "dict[str, bytes]" = {}
-        self.verdict = b""  # the last one for this index
-        self.diverged: "list[str]" = []
 
 
 class _Audit:
@@ -106,13 +100,9 @@ class ChecksumComparison:
         self._node = node
         self._machine = machine
         self._checksums = machine.typed.checksums
-        self._tally = _Tally()
+        self._tally = Tally(node, machine.state)
+        self._verdict = b""  # the last one that this member has proposed
         self._audit: "_Audit | None" = None  # the last one that this member has asked for
-
-    @property
-    def diverged(self) -> "list[str]":
-        """The members that differed in their last comparison, as far as this node has seen as leader."""
-        return self._tally.diverged
 
     def deadline(self, now: int) -> "int | None":
         """Return when to send a report; None if nothing is due."""
@@ -138,50 +128,42 @@ class ChecksumComparison:
 
     def _on_state(self, report: ChecksumReport, now: int) -> None:
         node, tally = self._node, self._tally
-        if node.leading is None or report.index < tally.index:
+        if node.leading is None or not tally.add(report.sender, report.index, report.table):
             return
-        if report.index > tally.index:
-            tally.index, tally.tables, tally.verdict = report.index, {}, b""
-        tally.tables[report.sender] = report.table
         audit = self._current_audit()
         if audit is not None and audit.index == tally.index and audit.is_decided:
             return
-        full = self._full_members()
-        reported = [one for one in full if one in tally.tables]
-        tables = [tally.tables[one] for one in reported]
-        usual = max(tables or [b""], key=tables.count)
-        has_majority = 2 * tables.count(usual) > len(full)
-        if not has_majority:
-            if node.id not in tally.tables or any(
-                one not in reported and node.leading.hears(one, now) for one in full if one != node.id
-            ):
-                return
-            usual = tally.tables[node.id]
-        differing = [one for one in reported if _differ(tally.tables[one], usual)]
-        if any(one not in tally.diverged for one in differing):
-            self._checksums.report(differing, usual, tally.tables[differing[0]])
-        tally.diverged = [one for one in full if one in differing or (one in tally.diverged and one not in reported)]
-        is_awaited = self._checksums.dispute is not None
-        is_auditing = audit is not None and not audit.is_decided
-        if not (differing or (has_majority and (is_awaited or is_auditing))):
+        majority = tally.majority()
+        if majority is None and self._expects_more(tally.replicas(), tally.reports, now):
             return
-        needs_audit = has_majority and node.configuration.feature_level >= TRANSACTION_LEVEL
+        usual = tally.reports.get(node.id) if majority is None else majority
+        if usual is None:
+            return  # this leader is being removed, and has yet to report
+        reported = tally.reported()
+        differing = [one for one in reported if _differ(tally.reports[one], usual)]
+        if any(one not in self._machine.state.diverged for one in differing):
+            self._checksums.report(differing, usual, tally.reports[differing[0]])
+        tally.blame(differing, cleared=reported)
+        is_unresolved = self._checksums.dispute is not None or (audit is not None and not audit.is_decided)
+        if not (differing or (majority is not None and is_unresolved)):
+            return
+        if majority is not None and node.configuration.feature_level >= TRANSACTION_LEVEL:
+            self._propose_audit(usual, bool(differing), now)
+        else:
+            self._propose(verdict(STATE, tally.index, majority is not None, usual), now)
+
+    def _propose_audit(self, usual: bytes, is_needed: bool, now: int) -> None:
+        """Ask for the members' replays, or else call the last audit off, because the states agree."""
+        node, tally = self._node, self._tally
         timeout_ms = AUDIT_TIMEOUT * node.config.election_timeout_ms
-        if needs_audit and audit is not None and is_auditing:
-            if now < audit.until_ms:
+        last = self._current_audit()
+        if last is not None and not last.is_decided:
+            if now < last.until_ms:
                 self._machine.state.suspect()  # look again, in case the replays are lost
                 return
-            timeout_ms = 2 * audit.timeout_ms
-        if needs_audit:
-            command = verdict(AUDIT, tally.index, not differing, usual)
-        else:
-            command = verdict(STATE, tally.index, has_majority, usual)
-        if command != tally.verdict and self._propose(command, now):
-            tally.verdict = command
-            if needs_audit and differing:
-                self._audit = _Audit(node.term, tally.index, tally.tables, usual, timeout_ms, now)
-            elif needs_audit:
-                self._audit = None
+            timeout_ms = 2 * last.timeout_ms
+        if self._propose(verdict(AUDIT, tally.index, not is_needed, usual), now):
+            self._audit = _Audit(node.term, tally.index, tally.reports, usual, timeout_ms, now) if is_needed else None
 
     def _current_audit(self) -> "_Audit | None":
         audit = self._audit
@@ -193,13 +175,10 @@ class ChecksumComparison:
         audit = self._current_audit()
         if audit is None or audit.index != report.index or audit.is_decided:
             return
-        assert node.leading is not None
         audit.replays[report.sender] = report.table
-        full = self._full_members()
-        compared = [one for one in full if one in audit.states]
-        awaited = [one for one in compared if one not in audit.replays]
-        expects_more = any(one == node.id or node.leading.hears(one, now) for one in awaited)
-        table = audit.outcome(full, is_complete=not expects_more)
+        replicas = self._tally.replicas()
+        compared = [one for one in replicas if one in audit.states]
+        table = audit.outcome(replicas, is_complete=not self._expects_more(compared, audit.replays, now))
         if table is None:
             return
         has_majority = bool(table)
@@ -207,18 +186,24 @@ class ChecksumComparison:
         audit.is_decided = self._propose(verdict(STATE, audit.index, has_majority, standard), now)
         if audit.is_decided and standard != audit.usual:
             diverged = [one for one in compared if _differ(audit.states[one], standard)]
-            self._tally.diverged = diverged
+            self._tally.blame(diverged, cleared=replicas)
             self._checksums.report(diverged, standard, audit.usual)
 
-    def _full_members(self) -> "list[str]":
-        configuration = self._node.configuration
-        return [one for one in configuration.members if one not in configuration.witnesses]
+    def _expects_more(self, members: "list[str]", reports: "dict[str, bytes]", now: int) -> bool:
+        """Whether one of these members has not reported, but is still in contact."""
+        node = self._node
+        assert node.leading is not None
+        return any(one == node.id or node.leading.hears(one, now) for one in members if one not in reports)
 
     def _propose(self, command: bytes, now: int) -> bool:
+        """Propose a verdict, unless it repeats the last one; return whether it was appended."""
+        if command == self._verdict:
+            return False
         try:
             self._node.propose(command, now)
         except ProposalRefused:
             return False
+        self._verdict = command
         return True
 
 

@@ -2,8 +2,10 @@
 
 A nondeterministic state machine or a memory fault makes replicas diverge silently. The leader therefore periodically
 has every replica compute a digest of its state at the same log index and report it. If any digest differs from the
-majority's, the leader appends the majority digest to the log, and the diverged members stop. From feature level 7 on, a
-replica of a typed machine may fetch the right state instead (see `state_transfer.py`).
+majority's, the leader appends the majority digest to the log, and the diverged members stop.
+
+This is the only check across replicas, so nothing else notices a replica that has the right code and the right log, but
+another state. Once a typed machine has a schema, `checksum_comparison.py` judges its digests in place of this module.
 
 From feature level `PROMPT_LEVEL` on, members also compare on a timer while there are writes, and soon after any event
 that is likely to expose divergence: a start, a restore or a failed command. A failed command also triggers a snapshot,
@@ -11,10 +13,11 @@ because the next start might replay that command with fixed code.
 """
 
 from ..errors import ProposalRefused
+from ..machines.session_commands import MACHINE_LEVEL
 from ..machines.state_digest import PROMPT_LEVEL
 from ..messages import Message, is_number
 from ..snapshot import MAX_FINGERPRINT
-from .machine_versions import MACHINE_LEVEL
+from .tally import Tally
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -64,8 +67,7 @@ class StateComparison:
         self._is_cheap = is_cheap
         self._is_taken = is_taken
         self._asked_index = 0  # last log index when this leader last proposed a comparison or an outcome
-        self._reports: "dict[str, int]" = {}
-        self._reported_index = 0  # the log index that `_reports` refers to
+        self._tally = Tally(node, state)
         self._outcome: "bytes | None" = None  # a command that the log could not accept yet
         self._retry_ms = 0
         self._decided_index = 0  # the last comparison whose outcome this leader has proposed
@@ -109,9 +111,7 @@ class StateComparison:
         elif state.is_running:
             if not state.advance():
                 return
-            if self._is_taken is not None and self._is_taken():
-                state.diverged = ()
-            else:
+            if self._is_taken is None or not self._is_taken():
                 self._report(state.index, state.value, now)
         elif self._outcome is not None:
             self._decide(self._outcome, now)
@@ -180,28 +180,19 @@ class StateComparison:
 
     def _take(self, member: str, index: int, digest: int, now: int) -> None:
         """Record a member's digest, and compare it with the others for the same index."""
-        if index > self._reported_index:
-            self._reported_index = index
-            self._reports = {}
-        if index < self._reported_index:
+        state, tally = self._state, self._tally
+        if not tally.add(member, index, digest):
             return
-        self._reports[member] = digest
-        state, configuration = self._state, self._node.configuration
-        full = [one for one in configuration.members if one not in configuration.witnesses]
-        reported = [one for one in full if one in self._reports]
-        told = [self._reports[one] for one in reported]
-        if not told:
-            return  # only this leader has reported, and it is being removed
-        usual = max(told, key=told.count)
-        has_majority = 2 * told.count(usual) > len(full)
-        if has_majority:
-            differing = [one for one in reported if state.differs(self._reports[one], usual)]
-            unresolved = [one for one in state.diverged if one not in reported]
-        else:  # without a majority the correct digest is unknown, so no member is cleared
-            differing = [one for one in reported if any(state.differs(self._reports[one], each) for each in told)]
-            unresolved = state.diverged
-        state.diverged = tuple([one for one in full if one in differing or one in unresolved])
-        if has_majority and differing and index != self._decided_index:
+        reported = tally.reported()
+        digests = tally.reports
+        usual = tally.majority()
+        if usual is None:  # the correct digest is unknown, so no member is cleared
+            differing = [one for one in reported if any(state.differs(digests[one], digests[two]) for two in reported)]
+            tally.blame(differing, cleared=[])
+            return
+        differing = [one for one in reported if state.differs(digests[one], usual)]
+        tally.blame(differing, cleared=reported)
+        if differing and index != self._decided_index:
             self._decided_index = index
             self._decide(state.outcome(index, usual), now)
 

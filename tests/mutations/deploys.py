@@ -163,8 +163,8 @@ DEPLOYS = (
     in_core(
         "no verdict on a member that differs from the majority",
         "members/checksum_comparison",
-        "        if not (differing or (has_majority",
-        "        if not ((differing and not has_majority) or (has_majority",
+        "        if not (differing or (majority is not None",
+        "        if not ((differing and majority is None) or (majority is not None",
         STORIES,
     ),
     Mutation(

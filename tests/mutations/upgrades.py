@@ -91,9 +91,9 @@ UPGRADES = (
     ),
     in_core(
         "state compared with that of a minority",
-        "members/state_comparison",
-        "        usual = max(told, key=told.count)\n        has_majority = 2 * told.count(usual) > len(full)\n",
-        "        usual = min(told, key=told.count)\n        has_majority = True\n",
+        "members/tally",
+        "if 2 * reports.count(report) > len(replicas):",
+        "if reports.count(report) == min(map(reports.count, reports)):",
         "tests/transport_sim/test_scenarios_machines.py",
     ),
     in_core(

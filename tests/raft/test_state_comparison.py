@@ -37,12 +37,13 @@ def test_removed_leader_still_compares_the_other_members():
 @pytest.mark.contract("M16")
 def test_member_is_listed_as_diverged_until_it_reports_matching_checksums():
     leader = leading("abc")
-    comparison = ChecksumComparison(leader.node, Mock(**{"typed.checksums.dispute": None}))
+    state = StateDigest(None)
+    comparison = ChecksumComparison(leader.node, Mock(state=state, **{"typed.checksums.dispute": None}))
 
     def diverged_after(index, **tables):
         for id, table in tables.items():
             comparison.on_checksum_report(ChecksumReport(id, leader.node.term, STATE, index, table), leader.now)
-        return comparison.diverged
+        return list(state.diverged)
 
     assert diverged_after(1, a=b"..1", b=b"..1", c=b"..2") == ["c"]
     assert diverged_after(2, a=b"..3", b=b"..3") == ["c"]
@@ -53,14 +54,15 @@ def test_member_is_listed_as_diverged_until_it_reports_matching_checksums():
 def test_results_that_a_member_of_0_4_reports_are_ignored():
     leader = leading("abc")
     node = leader.node
-    comparison = ChecksumComparison(node, Mock())
+    state = StateDigest(None)
+    comparison = ChecksumComparison(node, Mock(state=state))
     last_index = node.log.last_index
 
     comparison.on_checksum_report(ChecksumReport("a", node.term, RESULTS, 1, b"..1"), leader.now)
     leader.hear(ChecksumReport("b", node.term, RESULTS, 1, b"..1"), ChecksumReport("c", node.term, RESULTS, 1, b"..2"))
 
     assert (node.log.last_index, node.dropped) == (last_index, {})
-    assert not comparison.diverged
+    assert not state.diverged
 
 
 def test_digest_report_is_validated_like_any_other_message():

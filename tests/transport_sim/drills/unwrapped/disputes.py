@@ -55,6 +55,6 @@ class Disputes(Duties):
         reports.packets *= 3  # duplicates must change nothing
         self.cluster.network.release(reports)
         self.expect_entries("M16", VERDICT if leader.sessions.compares_checksums else EXPECT, verdicts, 3 * PROMPT)
-        found = {*leader.sessions.state.diverged, *getattr(leader.node.extensions.get(ChecksumReport), "diverged", ())}
+        found = set(leader.sessions.state.diverged)
         if found != {each.id for each in diverged}:
             raise InvariantError("M16", f"after hearing {host}, the leader reports {sorted(found)}, not {diverged}")
