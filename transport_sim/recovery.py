@@ -8,7 +8,8 @@ from math import ceil, log
 from typing import cast
 
 from quorate.raft.features import SCHEMA_LEVEL
-from quorate.raft.members.machine_versions import MACHINE_LEVEL, MAX_PAUSE
+from quorate.raft.members.machine_versions import MACHINE_LEVEL
+from quorate.raft.members.poll import MAX_PAUSE
 from quorate.raft.members.state_transfer import StateChunk, StateFetch
 from quorate.transport_sim.checks.quorums import is_quorum, voter_sets_of
 from quorate.transport_sim.workloads.hostile_client import HostileClient

@@ -1,13 +1,14 @@
 """How a leader adds a typed machine to a cluster that began as the store, once all replicas have it (contract C12).
 
-It polls them as `machine_versions.py` does. A leader without the machine has nothing to do, since it is a replica too.
-See `raft.machines.first_machine` for what the entry does.
+Its poll takes the place of that in `machine_versions.py` until then. A leader without the machine has nothing to do,
+since it is a replica too. See `raft.machines.first_machine` for what the entry does.
 """
 
 from ..errors import ProposalRefused
 from ..features import RELEASE_LEVEL
 from .machine_setup import MachineSetup
-from .machine_versions import MachineNote, MachineVersions, other_replicas
+from .machine_versions import MachineNote, MachineVersions
+from .poll import Poll
 from .schema_changes import ABSENT_GRACE
 
 TYPE_CHECKING = False
@@ -27,10 +28,8 @@ class MachineAddition:
         self._clock = clock
         self._name = machine.version.name.encode()
         self._store_duties: "tuple[MachineVersions, MachineSetup] | None" = None
-        self._notes: "dict[str, MachineNote]" = {}  # responses to the last poll
-        self._polled_term = 0
+        self._poll = Poll(node, max_pause_ms=node.config.election_timeout_ms // 2)
         self._proposed_term = 0
-        self._poll_ms = 0
         self._postpone_ms: "int | None" = None
         log = node.log
         if log.base_index == 0:
@@ -45,7 +44,7 @@ class MachineAddition:
         due = [duty.deadline(now) for duty in self._duties()]
         due.append(self._when_to_postpone(now))
         if self._may_add():
-            due.append(max(now, self._poll_ms))
+            due.append(max(now, self._poll.deadline(now)))
         times = [each for each in due if each is not None]
         return min(times) if times else None
 
@@ -61,8 +60,8 @@ class MachineAddition:
         postpone_ms = self._when_to_postpone(now)
         if postpone_ms is not None and postpone_ms <= now:
             self._machine.is_postponed = True
-        if self._may_add() and self._poll_ms <= now:
-            self._poll(now)
+        if self._may_add() and self._poll.deadline(now) <= now:
+            self._ask(now)
 
     def on_machine_note(self, note: MachineNote, now: int) -> None:
         """Respond to a poll, or record a response."""
@@ -74,8 +73,8 @@ class MachineAddition:
                 self._duties()[0].on_machine_note(note, now)
         elif store is None or note.asks:
             self._versions.on_machine_note(note, now)
-        elif self._may_add() and self._polled_term == self._node.term and note.name == self._name:
-            self._notes[note.sender] = note
+        elif self._may_add() and self._poll.has_begun and note.name == self._name:
+            self._poll.record(note.sender, note)
             self._decide(now)
 
     def _duties(self) -> "tuple[MachineVersions, MachineSetup]":
@@ -116,27 +115,20 @@ class MachineAddition:
             return False
         return store is not None and store.version.is_agreed and self._is_current()
 
-    def _poll(self, now: int) -> None:
+    def _ask(self, now: int) -> None:
         node = self._node
         version = self._machine.version
-        assert node.leading is not None
-        self._notes = {}
-        self._polled_term = node.term
-        self._poll_ms = now + node.config.election_timeout_ms // 2
-        poll = MachineNote(node.id, node.term, self._name, version.oldest, version.newest, True)
-        for member in other_replicas(node):
-            if node.leading.hears(member, now):
-                node.outbox.send_in_term(member, poll)
+        self._poll.back_off(now)
+        self._poll.ask(MachineNote(node.id, node.term, self._name, version.oldest, version.newest, True), now)
         self._decide(now)
 
     def _decide(self, now: int) -> None:
         """Add the machine at the oldest version that all replicas support. It then rises as in any deploy."""
         node = self._node
         own = self._machine.version
-        others = other_replicas(node)
-        notes = [self._notes[member] for member in others if member in self._notes]
-        if len(notes) < len(others):
+        if self._poll.silent():
             return
+        notes = self._poll.responses()
         version = max([own.oldest] + [note.oldest for note in notes])
         if version > min([own.newest] + [note.newest for note in notes]):
             return

@@ -1,8 +1,11 @@
 """How a leader finds out which version of the state machine all members support (contract M15).
 
 The leader polls the members, but only while a version upgrade is possible, and then proposes the command that activates
-the new version. A response is valid for one poll only, because the member may be running another release a moment
-later.
+the new version.
+
+Only this poll can tell which machine most members run, since one with another machine, or with none, cannot answer that
+of `schema_changes.py`. It alone raises the version of a low-level machine. A typed machine's usually rises together
+with its schema.
 """
 
 from .. import errors
@@ -12,6 +15,7 @@ from ..machines.session_commands import CLOCK
 from ..machines.session_commands import MACHINE_LEVEL as MACHINE_LEVEL
 from ..messages import Message
 from .machine_setup import when_to_retry
+from .poll import Poll
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,14 +23,6 @@ if TYPE_CHECKING:
 
 MAX_VERSION = (1 << 32) - 1
 MAX_NAME_LENGTH = 255
-MAX_PAUSE = 8  # maximum time between polls, in election timeouts
-
-
-def other_replicas(node: "Node") -> "list[str]":
-    """Return the members that a leader polls about their state machines: the others that have one, and have joined."""
-    configuration = node.configuration
-    others = [one for one in configuration.members if one != node.id and one not in configuration.witnesses]
-    return [one for one in others if configuration.has_joined(one)]
 
 
 class MachineNote(Message):
@@ -74,10 +70,7 @@ class MachineVersions:
         self._max_version = max_version
         self._may_raise = may_raise
         self._name: bytes = version.name.encode()
-        self._notes: "dict[str, MachineNote]" = {}  # responses to the last poll
-        self._term = 0  # the term in which this node last polled
-        self._ask_ms = 0  # when to poll next
-        self._pause_ms = 0
+        self._poll = Poll(node)
         self._bootstrap_term = 0  # the term in which `_bootstraps` was last computed
         self._bootstraps = False
         self._retry_ms = 0  # when to propose the first version again; 0 unless it was refused in that term
@@ -110,12 +103,7 @@ class MachineVersions:
             return max(now, self._retry_ms) if self._is_bootstrapping() else None
         if node.log.applied_index < leader.first_index or node.snapshots.restoring is not None:
             return None  # unapplied entries may change the version
-        if self._term != node.term:
-            self._term = node.term
-            self._ask_ms = now
-            self._pause_ms = node.config.heartbeat_interval_ms
-            self._notes = {}
-        return self._ask_ms
+        return self._poll.deadline(now)
 
     def settle(self, now: int) -> None:
         """Poll the members if a poll is due."""
@@ -127,12 +115,8 @@ class MachineVersions:
             self._bootstrap(now)
             return
         self._decide(now)  # using the responses received so far
-        self._notes = {}
-        self._pause_ms = min(2 * self._pause_ms, MAX_PAUSE * node.config.election_timeout_ms)
-        self._ask_ms = now + self._pause_ms
-        for member in other_replicas(node):
-            if node.role.hears(member, now):  # type: ignore[attr-defined]  # it leads
-                node.outbox.send_in_term(member, self._note(True))
+        self._poll.back_off(now)
+        self._poll.ask(self._note(True), now)
 
     def _is_bootstrapping(self) -> bool:
         """Whether this is a new cluster with no commands yet; the version must be logged before the first one."""
@@ -165,9 +149,9 @@ class MachineVersions:
         node = self._node
         if note.asks:
             node.outbox.send_in_term(note.sender, self._note(False))
-        elif node.leading is not None and self._term == node.term:
-            self._notes[note.sender] = note
-            if all(member in self._notes for member in other_replicas(node)):
+        elif node.leading is not None and self._poll.has_begun:
+            self._poll.record(note.sender, note)
+            if not self._poll.silent():
                 self._decide(now)
 
     def _note(self, asks: bool) -> MachineNote:
@@ -182,17 +166,18 @@ class MachineVersions:
         Raises:
             MachineDiffers: this member runs a different state machine from the majority.
         """
-        version, others = self._version, other_replicas(self._node)
-        notes = [self._notes[member] for member in others if member in self._notes]
+        version = self._version
+        notes = self._poll.responses()
+        others = len(notes) + len(self._poll.silent())
         alike = [note for note in notes if note.name == self._name]
         if not version.is_agreed:
-            if 2 * (1 + len(alike)) <= 1 + len(others):
-                self._stop_if_outnumbered(notes, 1 + len(others))
+            if 2 * (1 + len(alike)) <= 1 + others:
+                self._stop_if_outnumbered(notes, 1 + others)
                 return
-        elif len(alike) < len(others):
+        elif len(alike) < others:
             return
         highest = version.in_force  # an unresponsive member may not support a later version
-        if len(notes) == len(others):
+        if len(notes) == others:
             highest = max([highest, min([version.newest] + [note.newest for note in alike])])
         if self._max_version is not None:
             highest = min(highest, self._max_version(self._node.configuration.feature_level))
@@ -201,7 +186,7 @@ class MachineVersions:
             highest = version.in_force
         if version.is_agreed and highest <= version.in_force:
             return
-        self._notes = {}
+        self._poll.discard()
         try:
             self._node.propose(version.command(highest), now)
         except ProposalRefused:

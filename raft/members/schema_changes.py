@@ -1,15 +1,17 @@
 """How a leader finds out which schema the members' classes share (contract T4).
 
-A member whose class differs from the schema in force says so, and the leader then polls all members. As in
-`machine_versions.py`, a response is valid for one poll only. The state machine reads the responses and writes the
-entry; to this module both are opaque. See `quorate.typed.safety` for that side.
+A member whose class differs from the schema in force says so, and the leader then polls all members. The state machine
+reads the responses and writes the entry; to this module both are opaque. See `quorate.typed.safety` for that side.
+
+Only this poll can tell that *every* replica has a class, which ends the chance to roll back: calls may then use its
+additions, and dropped fields are erased. A switch of code needs only a quorum, and its reports carry no classes.
 """
 
 from ..errors import ProposalRefused
 from ..features import SCHEMA_LEVEL
 from ..machines.session_commands import set_schema
 from ..messages import Message
-from .machine_versions import MAX_PAUSE, other_replicas
+from .poll import Poll, other_replicas
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -57,9 +59,8 @@ class SchemaChanges:
         self._typed = machine.typed
         self._is_verified = is_verified
         self._may_raise = may_raise
-        self._wishes: "dict[str, bytes]" = {}  # responses to the last poll
-        self._round: object = None  # the term and generation that the times below belong to
-        self._began_ms = self._due_ms = self._pause_ms = 0
+        self._poll = Poll(node)
+        self._polled_generation = -1
         self._is_requested = False
         self._settled_generation = -1
 
@@ -73,12 +74,10 @@ class SchemaChanges:
             return None
         if not self._can_report():
             return None
-        if self._round != (self._node.term, schema.generation):
-            self._round = (self._node.term, schema.generation)
-            self._began_ms = self._due_ms = now
-            self._pause_ms = self._node.config.heartbeat_interval_ms
-            self._wishes = {}
-        return self._due_ms
+        if self._polled_generation != schema.generation:
+            self._polled_generation = schema.generation
+            self._poll.restart()
+        return self._poll.deadline(now)
 
     def _can_report(self) -> bool:
         node = self._node
@@ -94,16 +93,12 @@ class SchemaChanges:
         if deadline is None or deadline > now:
             return
         node = self._node
-        self._pause_ms = min(2 * self._pause_ms, MAX_PAUSE * node.config.election_timeout_ms)
-        self._due_ms = now + self._pause_ms
+        self._poll.back_off(now)
         if node.leading is None:
             self._is_requested = False
             self._send(node.role.leader, b"")
         elif not self._decide(now):
-            self._wishes = {}
-            for member in other_replicas(node):
-                if node.leading.hears(member, now):
-                    self._send(member, b"")
+            self._poll.ask(SchemaNote(node.id, node.term, b""), now)
 
     def on_schema_note(self, note: SchemaNote, now: int) -> None:
         """Respond to a poll, begin one, or record a response."""
@@ -114,26 +109,25 @@ class SchemaChanges:
             self._send(note.sender, self._typed.schema.wish())
         elif note.wish:
             if self.deadline(now) is not None and note.sender in other_replicas(node):
-                self._wishes[note.sender] = note.wish
+                self._poll.record(note.sender, note.wish)
                 self._decide(now)
         else:
             if not self._is_requested and self._typed.schema.is_settled:
-                self._round = None
+                self._poll.restart()
             self._is_requested = True
             self.deadline(now)
-            self._due_ms = now
+            self._poll.due_ms = now
 
     def _decide(self, now: int) -> bool:
         """Propose the entry that the responses so far call for; return whether there was one."""
         node, machine = self._node, self._machine
-        others = other_replicas(node)
-        silent = [member for member in others if member not in self._wishes]
+        silent = self._poll.silent()
         is_replaying = any(node.role.hears(member, now) for member in silent)  # type: ignore[attr-defined]  # it leads
         is_absent = bool(silent) and not is_replaying
         grace_ms = (ABSENT_GRACE if is_absent else REPLAYING_GRACE) * node.config.election_timeout_ms
-        is_early = now - self._began_ms < grace_ms
+        is_early = now - self._poll.began_ms < grace_ms
         may_wait = bool(silent) and is_early
-        wishes = [self._wishes[member] for member in others if member in self._wishes]
+        wishes = self._poll.responses()
         # A member that has responded may be worth waiting for too: a switch of code outdates its wish.
         decision = self._typed.schema.decide(wishes, not silent, is_early)
         if not may_wait and (wishes or not is_replaying):
@@ -153,7 +147,7 @@ class SchemaChanges:
                 if decision is None:
                     return False
                 commands = [set_schema(decision[0])]
-        self._wishes = {}
+        self._poll.discard()
         try:
             for command in commands:
                 node.propose(command, now)

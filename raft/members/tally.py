@@ -2,8 +2,6 @@
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
-
     from ..node import Node
 
 
@@ -20,11 +18,11 @@ class Tally:
 
     def __init__(self, node: "Node", state) -> None:
         self.index = 0
-        self.reports: "dict[str, Any]" = {}
+        self.reports: dict = {}
         self._node = node
         self._state = state
 
-    def add(self, member: str, index: int, report: "Any") -> bool:
+    def add(self, member: str, index: int, report) -> bool:
         """Record a report; return False if a later comparison has outdated it."""
         if index < self.index:
             return False
@@ -43,7 +41,7 @@ class Tally:
         """Return the replicas that have reported."""
         return [one for one in self.replicas() if one in self.reports]
 
-    def majority(self) -> "Any":
+    def majority(self):
         """Return what most replicas have reported; None if no report has a majority."""
         replicas = self.replicas()
         reports = [self.reports[one] for one in replicas if one in self.reports]

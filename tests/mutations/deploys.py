@@ -156,7 +156,7 @@ DEPLOYS = (
     ),
     in_core(
         "schema waits for the class of a witness",
-        "members/machine_versions",
+        "members/poll",
         " and one not in configuration.witnesses]",
         "]",
     ),

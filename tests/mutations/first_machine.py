@@ -10,8 +10,8 @@ FIRST_MACHINE = (
     in_core(
         "first machine is added once a majority has it",
         "members/machine_addition",
-        "if len(notes) < len(others):",
-        "if 2 * len(notes) < len(others):",
+        "if self._poll.silent():",
+        "if len(self._poll.responses()) < len(self._poll.silent()):",
         f"{STORIES}::test_rollback_works_until_every_replica_has_the_machine[log]",
     ),
     in_core(

@@ -11,7 +11,7 @@ from quorate.actors.errors import SchemaDiffers
 from quorate.actors.log import logger
 from quorate.raft.errors import ProposalRefused
 from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
-from quorate.raft.members.machine_versions import other_replicas
+from quorate.raft.members.poll import other_replicas
 from quorate.raft.members.releases import PLAN, PRESENT, REPORT, RESULTS, SWITCH_PENDING, ReleaseNote
 
 from . import reports

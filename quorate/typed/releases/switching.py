@@ -15,7 +15,7 @@ from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
 from quorate.raft.changes import LEARNER, VOTER, Change
 from quorate.raft.errors import ChangeInProgress, InvalidChange, ProposalRefused, TransferRefused
-from quorate.raft.members.machine_versions import other_replicas
+from quorate.raft.members.poll import other_replicas
 from quorate.raft.quorum import reached
 
 from .entries import Mark, Seal, backwards, encode

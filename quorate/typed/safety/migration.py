@@ -29,7 +29,7 @@ from quorate.actors.runtime import slices
 from quorate.actors.text import text_of
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines.sessions import SessionMachine, SnapshotSessionMachine
-from quorate.raft.members.machine_versions import MAX_PAUSE
+from quorate.raft.members.poll import MAX_PAUSE
 
 from ..errors import WrongState
 from .replica_copy import ReplicaCopy

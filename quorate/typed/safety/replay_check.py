@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.actors.accepted_changes import RESULTS, SKIPPED
 from quorate.actors.errors import ReplayDiffers
 from quorate.actors.log import logger
-from quorate.raft.members.machine_versions import other_replicas
+from quorate.raft.members.poll import other_replicas
 
 from ..releases.entries import Switch, backwards
 from .notebook import CODE, DIGEST, ENTRY

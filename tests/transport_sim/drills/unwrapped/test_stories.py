@@ -7,7 +7,7 @@ from quorate.raft.machines.first_machine import FirstMachine
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.machine_version import MachineVersion
 from quorate.raft.machines.session_commands import STORE_LEVEL
-from quorate.raft.members import machine_addition
+from quorate.raft.members.poll import Poll
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.programs import LATEST
 from tests.support.drills import SEEDS
@@ -106,7 +106,7 @@ def test_version_waits_until_data_that_breaks_migrate_is_corrected(seed):
 
 
 BUGS = {
-    "the leader asks nobody": (machine_addition, "other_replicas", lambda node: []),
+    "the leader asks nobody": (Poll, "silent", lambda poll: []),
     "the store's clients reach the machine": (FirstMachine, "_apply_added", lambda *_: None),
     "any machine fits": (MachineVersion, "_check", lambda *_: None),
 }
