@@ -31,7 +31,7 @@ class Poll:
         self._max_pause_ms = MAX_PAUSE * node.config.election_timeout_ms if max_pause_ms is None else max_pause_ms
         self._term = 0
         self._pause_ms = 0
-        self._responses: dict = {}
+        self._responses: "dict[str, object]" = {}
 
     @property
     def has_begun(self) -> bool:
@@ -65,7 +65,7 @@ class Poll:
             if node.leading.hears(member, now):
                 node.outbox.send_in_term(member, question)
 
-    def record(self, member: str, response) -> None:
+    def record(self, member: str, response: object) -> None:
         """Record a response to the current round."""
         self._responses[member] = response
 
@@ -73,7 +73,7 @@ class Poll:
         """Drop the responses, once they have led to a decision."""
         self._responses = {}
 
-    def responses(self) -> list:
+    def responses(self):
         """Return what the other replicas have responded in this round."""
         return [self._responses[member] for member in other_replicas(self._node) if member in self._responses]
 

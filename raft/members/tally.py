@@ -18,7 +18,7 @@ class Tally:
 
     def __init__(self, node: "Node", state) -> None:
         self.index = 0
-        self.reports: dict = {}
+        self.reports: dict = {}  # type: ignore[type-arg]  # the comparison knows their type
         self._node = node
         self._state = state
 
@@ -44,9 +44,9 @@ class Tally:
     def majority(self):
         """Return what most replicas have reported; None if no report has a majority."""
         replicas = self.replicas()
-        reports = [self.reports[one] for one in replicas if one in self.reports]
-        for report in reports:
-            if 2 * reports.count(report) > len(replicas):
+        counted = [self.reports[one] for one in replicas if one in self.reports]
+        for report in counted:
+            if 2 * counted.count(report) > len(replicas):
                 return report
         return None
 

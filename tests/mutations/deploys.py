@@ -161,6 +161,20 @@ DEPLOYS = (
         "]",
     ),
     in_core(
+        "late report counts for the next comparison",
+        "members/tally",
+        "if index < self.index:",
+        "if False:",
+        "tests/transport_sim/drills/unwrapped/test_disputes.py",
+    ),
+    in_core(
+        "response outlasts its round of the poll",
+        "members/poll",
+        "is not None\n        self._responses = {}\n",
+        "is not None\n",
+        "tests/raft/test_poll.py",
+    ),
+    in_core(
         "no verdict on a member that differs from the majority",
         "members/checksum_comparison",
         "        if not (differing or (majority is not None",

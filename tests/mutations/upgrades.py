@@ -92,8 +92,8 @@ UPGRADES = (
     in_core(
         "state compared with that of a minority",
         "members/tally",
-        "if 2 * reports.count(report) > len(replicas):",
-        "if reports.count(report) == min(map(reports.count, reports)):",
+        "if 2 * counted.count(report) > len(replicas):",
+        "if counted.count(report) == min(map(counted.count, counted)):",
         "tests/transport_sim/test_scenarios_machines.py",
     ),
     in_core(
