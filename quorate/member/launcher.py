@@ -62,12 +62,13 @@ class RealLauncher:
         code = VERSION.encode()  # a new release of Quorate is a deploy too
         typed = Capabilities(machine).typed
         if typed is not None:
-            code += typed.fingerprint
+            typed.name_release(self._settings.release or "")
+            code += typed.release.own_code
         elif self._settings.machine_class is not None:
             # A program without a machine need not load that package.
-            from quorate.typed.safety.fingerprints import fingerprint
+            from quorate.typed.releases.names import Name
 
-            code += fingerprint(type(machine))  # type: ignore[arg-type]
+            code += Name(type(machine), has_project=True).code
         return code
 
     def _settings_fingerprint(self) -> bytes:
@@ -88,7 +89,10 @@ class RealLauncher:
         machine = self.new_machine()
         store = self._ports.new_store(machine)
         make_store = None if store is None else lambda: store
-        return machine, with_sessions(machine, self._ports.directory.first_limits(), make_store=make_store)
+        sessions = with_sessions(machine, self._ports.directory.first_limits(), make_store=make_store)
+        if sessions.typed is not None:
+            sessions.typed.name_release(self._settings.release or "")
+        return machine, sessions
 
     def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
         settings = self._settings if may_accept_changes else replace(self._settings, accept_changes=())

@@ -568,7 +568,7 @@ OPTIONS = (
         "",
         "LABEL",
         "Label for this release of a typed machine, such as a commit hash, in the status and the metrics. "
-        "It is only shown: members compare their code, not their labels.",
+        "Another label makes another release, so it must be the same on all members.",
     ),
     Option(
         "accept-changes",

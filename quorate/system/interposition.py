@@ -123,7 +123,7 @@ class _ClassMethod:
     def __get__(self, instance: object, owner: type) -> Any:
         if self._is_finalizing():
             return self._bind(None, owner)  # this module's globals may be gone
-        # Fingerprints tell equal objects from identical ones, so reuse the last function only if nobody has kept it.
+        # Python makes a new one at each lookup, so reuse the last function only if nobody has kept it.
         is_kept = sys.getrefcount(self._last) > 4  # `_last`, `_issued`, `_set_class` and the argument
         function = self._last
         if is_kept or function.__self__ is not owner:

@@ -16,7 +16,6 @@ from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.errors import ReadFailed
 from quorate.raft.features import SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
-from quorate.raft.members.releases import MAX_LABEL_BYTES
 
 from .releases.evidence import Evidence
 from .releases.healing import Healing
@@ -51,6 +50,7 @@ class CheckedMachine(MachineWrapper):
         notes: the storage for the notes; None to run without them.
         accepted: the losses that the user has accepted, from `actors.accepted_changes`.
         make_spare: returns another `sessions` in its initial state; by default, around a copy of the typed machine.
+        label: the user's name for this release, or ""; None in a tool, which does not know it.
 
     Raises:
         SchemaDiffers: the class does not fit the schema in the notes.
@@ -66,11 +66,13 @@ class CheckedMachine(MachineWrapper):
         notes: Notes | None,
         accepted: Collection[str] = (),
         make_spare: Callable[[], SessionMachine] | None = None,
+        label: str | None = None,
     ) -> None:
         super().__init__(machine)
         assert sessions.typed is not None
         self.sessions = sessions
         self.typed = typed = sessions.typed
+        typed.name_release(label)
         self._node = node
         self._machine = machine
         self._release = typed.release
@@ -138,10 +140,9 @@ class Guards(CheckedMachine):
         wall: Wall | None = None,
         label: str | None = None,
     ) -> None:
-        super().__init__(node, machine, sessions, notes, accepted, make_spare)
+        super().__init__(node, machine, sessions, notes, accepted, make_spare, label or "")
         checksums = self.typed.checksums
         self.wall = wall
-        self.label = label
         self.oversize = self._check_size()
         self.recorder = checksums.recorder = Recorder(node, self.typed, self.notebook, self.evidence, self.replay)
         self.healing = Healing(node, cast("SnapshotSessionMachine", sessions), notes, self.replay)
@@ -171,7 +172,7 @@ class Guards(CheckedMachine):
     def _check_size(self) -> str:
         config = self._node.config
         size = len(set_schema(self.typed.schema.adoption([]))) + 8  # its generation may take up to 8 more bytes
-        size = max(size, len(self.typed.switch_command("")) + 2 + MAX_LABEL_BYTES)
+        size = max(size, len(self.typed.switch_command()))
         if size <= config.max_entry_bytes:
             return ""
         problem = (

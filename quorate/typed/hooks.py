@@ -24,10 +24,9 @@ from .packing import pack, pack_state, unpack_request, unpacker
 from .quota import size
 from .quota.meter import Meter
 from .releases import entries
+from .releases.names import Name
 from .replica import HELPERS, Replica, Replicated, name_in
-from .safety.bytecode import mentions, noted_fingerprint
 from .safety.checksums import by_field, difference, fields_table, state_table
-from .safety.fingerprints import whole_code
 from .safety.in_force import SchemaInForce
 from .safety.level_6 import Level6Schema, restored_schema
 from .safety.schema import COMMANDS
@@ -64,23 +63,14 @@ class Hooks:
         """The schema in force; each change replaces this object."""
         return self._replica.schema
 
-    @property
-    def fingerprint(self) -> bytes:
-        """A hash of the machine's code, including its queries."""
-        return whole_code(self._machine._typed)
-
-    @property
-    def noted_fingerprint(self) -> bytes:
-        """The coarser hash in the notes, which stays the same across an upgrade of Quorate and its rollback."""
-        own = self._machine._typed
-        kinds = [each[0] for _, each in sorted(own.extraction.kinds.items())]
-        classes = [cls for kind in kinds for cls in (*getattr(kind, "classes", ()), getattr(kind, "cls", None))]
-        return noted_fingerprint(own.machine, own.extraction.schema.unlabelled(), *classes)
+    def name_release(self, label: str | None) -> None:
+        """Name the release that this process runs, before the replica gets any entry or snapshot; see `Name`."""
+        self.release.own = Name(type(self._machine), label, has_project=True)
 
     @property
     def uses_clock(self) -> bool:
         """Whether a method may call `now`, `uuid` or `random`."""
-        return mentions(self._machine._typed.machine, HELPERS)
+        return not self.release.own.attributes.isdisjoint(HELPERS)
 
     def set_clock(self, entry: tuple[bytes, int]) -> None:
         """Apply a `CLOCK` entry, given as its payload and its log time."""
@@ -149,9 +139,9 @@ class Hooks:
             self.release.apply(self, *entry)
         return is_first and self._replica.has_history
 
-    def switch_command(self, label: str) -> bytes:
+    def switch_command(self) -> bytes:
         """Return the command that puts this class in force."""
-        return entries.encode(self.release.own_switch(self, label))
+        return entries.encode(self.release.own_switch(self))
 
     def is_own_query(self, query: object) -> bool:
         """Whether a member with the code in force could not answer a query as this class does."""
@@ -214,7 +204,9 @@ class Hooks:
         This skips `__init__`, which may need arguments.
         """
         cls = type(self._machine)
-        return cls.__new__(cls)
+        blank = cls.__new__(cls)
+        blank._inside.release.own = self.release.own
+        return blank
 
     def initial_copy(self) -> Replicated:
         """Copy a machine that has applied nothing."""

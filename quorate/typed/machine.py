@@ -7,6 +7,7 @@ wherever any other state machine does.
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeVarTuple, cast, overload
 
@@ -103,6 +104,7 @@ class Machine:
     _stops_on_error: ClassVar[bool] = False
     __quorate_drops__: ClassVar[frozenset[str]] = frozenset()
     __quorate_is_deferred__: ClassVar[bool] = False
+    __quorate_defined_ns__: ClassVar[int]  # see `releases.project.Project`
     _inside: Replica
 
     def __init_subclass__(cls, stop_on_error: bool | None = None, drops: Collection[str] = (), **kwargs: Any) -> None:
@@ -110,6 +112,7 @@ class Machine:
         given: object = drops  # callers may ignore the annotation
         if isinstance(given, str) or not isinstance(given, Collection) or not {str}.issuperset(map(type, drops)):
             raise InvalidMachine(f'{cls.__name__}: drops must be a list of names, such as ["legacy", "Order.note"]')
+        cls.__quorate_defined_ns__ = time.time_ns()
         cls.__quorate_drops__ = cls.__quorate_drops__.union(drops)
         if stop_on_error is not None:
             cls._stops_on_error = stop_on_error

@@ -5,7 +5,7 @@ Its content is opaque to the core; see `quorate.typed.releases`.
 
 from ..messages import Message
 
-REPORT, PLAN, RESULTS, PRESENT = KINDS = (0, 1, 2, 3)
+REPORT, PLAN, RESULTS, PRESENT, WHICH_PARTS, PARTS = KINDS = (0, 1, 2, 3, 4, 5)
 PROVISIONAL = "this member's state is provisional, because it has not run the code in force"
 SWITCH_PENDING = "a switch between releases is pending"  # in a refusal; a colon and the cause follow
 MAX_LABEL_BYTES = 128  # of a release; any commit hash or image tag fits
@@ -16,7 +16,7 @@ class ReleaseNote(Message):
 
     A replica sends nothing in a term that it has not stored, so to a leader a stalled disk would look like a crash.
     From `TRANSACTION_LEVEL` on, such a replica answers each plan with `PRESENT`, which has the plan's term and promises
-    nothing.
+    nothing. From that level on, replicas with different releases also ask each other in which parts they differ.
     """
 
     __slots__ = FIELDS = ("sender", "term", "kind", "content")

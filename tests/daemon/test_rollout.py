@@ -8,6 +8,7 @@ from tests.support.waiting import T, until
 from tests.typed.machines import Stock
 
 LABEL = '[/bold] "v2" \\'  # markup for the terminal, and syntax for Prometheus
+PARTS = ["file till.py", "function Till.sell", "label"]
 
 
 def test_each_step_of_a_rollout_is_visible(tmp_path, closing):
@@ -23,18 +24,19 @@ def test_each_step_of_a_rollout_is_visible(tmp_path, closing):
 
     cluster.deploy("n3", 2, LABEL)
     new = cluster.release("n3")["own_code"]
-    all_report(old, {"n3": {"code": new, "label": LABEL}})
+    all_report(old, {"n3": {"code": new, "label": LABEL, "differs_in": PARTS}})
     assert cluster.shell("call", "sell") == "1\n"
     shown = cluster.shell("status", code=None)
     assert f"release in force: v1 (code {old[:8]}); mixed for 0:" in shown
     assert f"n3 has other code: {LABEL} (code {new[:8]})" in shown
+    assert "n3 differs in file till.py, function Till.sell, label" in shown
     until(lambda: "a switch waits for" in cluster.shell("status", code=None))
     assert scrape(cluster.members["n3"])["release_info", old, "v1", new, LABEL] == 1
     until(lambda: scrape(first)["release_other_code_members",] == 1)
     until(lambda: scrape(first)["release_mixed_seconds",] > 0)
 
     cluster.deploy("n2", 2, LABEL)
-    all_report(new, {"n1": {"code": old, "label": "v1"}})
+    all_report(new, {"n1": {"code": old, "label": "v1", "differs_in": PARTS}})
     assert scrape(first)["release_switches",] == 1
     until(lambda: scrape(cluster.members["n3"])["release_transfers_total",] > 0)
 

@@ -25,7 +25,7 @@ def step_of(entry):
 
 def is_named_by(entry, machine):
     """Whether a switch puts a class in force."""
-    return machine().__quorate__.release.own_code in entry.data
+    return machine().__quorate__.release.own.matches(msgpack.unpackb(entry.data[1:])[1])
 
 
 class Onlooker:

@@ -5,7 +5,7 @@ from functools import partial
 from math import inf
 from unittest.mock import patch
 
-from quorate.raft.members.releases import PLAN, REPORT, ReleaseNote
+from quorate.raft.members.releases import PARTS, PLAN, REPORT, WHICH_PARTS, ReleaseNote
 from quorate.raft.outbox import Outbox
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.typed import guards
@@ -91,7 +91,9 @@ class ReplicaRules:
 
     def check_note(self, receiver, note):
         node = self._node
-        self._forbid(receiver in (None, node.id) or (note.kind == REPORT) == bool(node.leading), "misdirects a note")
+        is_for_anyone = note.kind in (WHICH_PARTS, PARTS)
+        is_misdirected = not is_for_anyone and (note.kind == REPORT) == bool(node.leading)
+        self._forbid(receiver in (None, node.id) or is_misdirected, "misdirects a note")
         content = note.term, note.content, self._plan
         last, times_ms = self._sent.get((receiver, note.kind), (None, ()))
         times_ms = [each for each in times_ms if last == content and each > node.now - self._timeout_ms]
@@ -104,7 +106,7 @@ class ReplicaRules:
     def _check_report(self, report):
         node = self._node
         has_state = node.snapshots.restoring is None and bool(self._release.code)
-        self._forbid(report.label != (self._guard.label or ""), "misreports its label")
+        self._forbid(report.label != self._release.own.label, "misreports its label")
         self._forbid(report.is_certain != (has_state and self._release.trust.is_certain), "misreports its state")
         is_waiting = has_state and bool(self._reads.parked or not report.is_certain)
         self._forbid(report.wants_mark != is_waiting, "misreports whether it waits for a certain state")

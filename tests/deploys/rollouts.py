@@ -189,11 +189,7 @@ class Releases(Workload):
 
         worker.loop.spawn(read)
         self.service.expect("T5", lambda: not views and f"a query of {worker} has not returned")
-        running = [self._releases[each.release] for each in self._replicas]
-        of_holders = {each.view for each in running if each.code == self._history.in_force.code}
-        # A query that the code in force has too may be passed on, and its holders need not agree on their queries.
-        may_pass_on = release.code != self._history.in_force.code and release.view in of_holders
-        if views[0] not in (of_holders if may_pass_on else {release.view}):
+        if views[0] != release.view:
             raise InvariantError("T5", f"{worker} has {release}, but gets the query of release {views[0]}")
 
     # Rollouts
@@ -350,6 +346,7 @@ class Releases(Workload):
             service.log(f"{site.host.id} gets {release}")
             self._absent.discard(site)
             site.release = release.machine
+            site.keywords["release"] = release.label
             site.deploy()
         if stop == RELOADED:
             service.run(self._rng.pick((0.1, 1, 2)) * service.timeout_s)

@@ -7,10 +7,14 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 SOURCE = """
+from types import SimpleNamespace
+
 from quorate import command, query
 from quorate.transport_sim.workloads.vault import Vault
+from quorate.typed.releases.names import Name
 
 FEE = {pay}
+settings = SimpleNamespace(surcharge={surcharge}, label={label!r})  # no name looks into an object
 
 def bonus(number):
     return number * {ring}
@@ -20,10 +24,14 @@ class Shop(Vault):
     paid: int
     junk: int
 {fields}
+    def __init__(self):
+        super().__init__()
+        self.__quorate__.release.own = Name(type(self), settings.label)  # for the checkers, which have no settings
+
     @command
     def pay(self, number: int) -> int:
-        self._record("pay", number, number * FEE{padding})
-        self.paid += number * FEE
+        self._record("pay", number, number * (FEE + settings.surcharge){padding})
+        self.paid += number * (FEE + settings.surcharge)
         return self.paid
 
     @command
@@ -63,7 +71,7 @@ MIGRATE = """
             raise ValueError("an audit is in progress")
 """
 MAX_ALARM_MS = 900
-EDITS = ("pay", "pay", "tip", "tip", "ring", "refactoring", "field", "changed query", "new query")
+EDITS = ("pay", "cached setting", "tip", "tip", "ring", "refactoring", "field", "changed query", "new query")
 
 
 @dataclass(frozen=True)
@@ -72,6 +80,7 @@ class Release:
 
     Attributes:
         pay, tip, ring: the factors in these methods.
+        surcharge: adds to the factor in `pay`. It is a cached setting, so only the label shows an edit.
         style: changes the bytecode, and nothing else.
         fields: added lists, to which every command and alarm appends the length of the trail.
         view: a constant that the queries return.
@@ -82,6 +91,8 @@ class Release:
     pay: int = 1
     tip: int = 1
     ring: int = 1
+    surcharge: int = 0
+    label: str = ""
     style: int = 0
     fields: tuple[str, ...] = ()
     queries: tuple[str, ...] = ("report",)
@@ -93,16 +104,18 @@ class Release:
 
     @property
     def factors(self):
-        return {"pay": self.pay, "tip": self.tip, "ring": self.ring, "remind": 0, "audit": 0}
+        return {"pay": self.pay + self.surcharge, "tip": self.tip, "ring": self.ring, "remind": 0, "audit": 0}
 
     @property
     def code(self):
-        """All that its commands and alarms can reach."""
-        return self.pay, self.tip, self.ring, self.style, self.fields, self.migrates
+        """All that makes it another release."""
+        return replace(self, number=0)
 
     def edited(self, edit, number):
-        """Return the release with this number, after one of the `EDITS` or a migration."""
+        """Return the release with this number, after one of the `EDITS`, a new label or a migration."""
         changes = {
+            "cached setting": {"surcharge": number, "label": f"release {number}"},
+            "label": {"label": f"release {number}"},
             "refactoring": {"style": number},
             "field": {"fields": (*self.fields, f"field{number}")},
             "migration": {"migrates": True},
@@ -114,7 +127,7 @@ class Release:
     @cached_property
     def machine(self):
         source = SOURCE.format(
-            **self.factors,
+            **{name: getattr(self, name) for name in ("pay", "tip", "ring", "surcharge", "label")},
             padding=" + 0" * self.style,
             max_alarm_ms=MAX_ALARM_MS,
             fields="".join(f"    {name}: list[int]\n" for name in self.fields),

@@ -5,7 +5,7 @@ import pytest
 from quorate.raft.driver.certain_reads import CertainReads
 from quorate.raft.driver.server import TypedActor
 from quorate.typed.guards import Guards
-from quorate.typed.releases import in_force
+from quorate.typed.releases import names
 from quorate.typed.releases.healing import Healing
 from quorate.typed.releases.in_force import ReleaseInForce
 from quorate.typed.releases.switching import Switching
@@ -66,7 +66,8 @@ def _any_other_code(self):
 
 
 BUGS = {
-    "all releases have one fingerprint": (in_force, "code_of", lambda _: b"the code"),
+    "all classes have one name": (names, "_merged", lambda _: {}),
+    "a label makes no other release": (names, "_label_code", lambda _: b""),
     "other code leaves the state certain": (ReleaseInForce, "ran", lambda *_: None),
     "a seal confirms any state": (ReleaseInForce, "_seal", lambda self, *_: self._trust()),
     "a provisional state answers queries": (CertainReads, "_can_serve", lambda self: True),

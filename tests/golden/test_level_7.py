@@ -57,7 +57,7 @@ class Tenfold(Till):
 def sessions_of(machine, code):
     sessions = with_sessions(machine, SessionLimits())
     sessions.follow_levels(lambda index: 7)
-    sessions.typed.release.own_code = code
+    sessions.typed.release.own.code = code
     return sessions
 
 

@@ -12,7 +12,6 @@ import pytest
 
 from quorate.system.interposition import intercept, set_on_type
 from quorate.typed.determinism import install
-from quorate.typed.safety.fingerprints import fingerprint
 
 
 def test_every_reference_is_intercepted_and_looks_as_before():
@@ -22,8 +21,7 @@ def test_every_reference_is_intercepted_and_looks_as_before():
         references[-1](0)
 
     def looks():
-        code = fingerprint(type("User", (), {"constant": function}))
-        return code, repr(function), function.__doc__, hash(function), inspect.signature(function)
+        return repr(function), function.__doc__, hash(function), inspect.signature(function)
 
     before = looks()
 
@@ -35,7 +33,7 @@ def test_every_reference_is_intercepted_and_looks_as_before():
     assert pickle.loads(pickle.dumps(function)) is copy.deepcopy(function) is math.erfc
 
 
-def test_each_kept_class_method_is_a_new_object_as_fingerprints_expect():
+def test_each_kept_class_method_is_a_new_object():
     install()
 
     kept = [datetime.now for _ in range(5)]

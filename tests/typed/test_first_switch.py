@@ -22,7 +22,7 @@ def shop(request):
     with Scenario(5, machine=releases) as cluster:
         shop = Shop(cluster, releases)
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(Rollout, "_owes_description", lambda self: False)
+            patch.setattr(Rollout, "_owes_first_switch", lambda self: False)
             cluster.elect("n1")
             cluster.run(2000)
             cluster.kill(*getattr(request, "param", ()))
@@ -50,7 +50,7 @@ def test_member_is_refused_if_the_switch_is_lost(shop, monkeypatch):
     cluster.run(50)
     shop.start(DEARER, "n5")
     cluster.run_until(lambda: shop.machine("n5").total == 88)
-    monkeypatch.setattr(Rollout, "_owes_description", lambda self: False)
+    monkeypatch.setattr(Rollout, "_owes_first_switch", lambda self: False)
     cluster.drop(sender="n5", matches=lambda _: cluster.leader() is None)
 
     cluster.kill("n1")

@@ -79,7 +79,7 @@ def test_order_of_definitions_changes_neither_schema_nor_code_nor_snapshot(load)
     def stored(shop):
         machine = shop.Shop()
         do(machine, "add", order_of(shop))
-        return machine._typed.extraction.schema, machine.__quorate__.fingerprint, saved(machine)
+        return machine._typed.extraction.schema, machine.__quorate__.release.own_code, saved(machine)
 
     source = SHOP.replace("ClassVar[Shop | None]", "ClassVar")
     assert stored(load(source, TYPES, SIZE)) == stored(load(SIZE, TYPES, source))

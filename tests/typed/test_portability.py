@@ -1,7 +1,5 @@
-"""Values and fingerprints are the same on every system."""
+"""Values are the same on every system."""
 
-import importlib
-import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path, PurePosixPath
 from zoneinfo import ZoneInfo
@@ -11,7 +9,6 @@ import pytest
 from quorate import Machine, command
 from quorate.typed.annotations import Kinds
 from quorate.typed.encoding import REQUEST_2, Unacceptable
-from quorate.typed.safety.fingerprints import fingerprint
 from tests.typed.calls import do
 
 pytestmark = pytest.mark.contract("W3")
@@ -56,30 +53,3 @@ def test_timestamp_that_only_windows_rejects_stops_the_member_instead_of_divergi
     with pytest.raises(OSError, match="Invalid argument"):
         do(Calendar(), "convert", seconds)
     assert do(Calendar(), "add", seconds).year == year
-
-
-def test_fingerprint_of_paths_is_that_on_linux(monkeypatch):
-    class Prices:  # without methods, whose bytecode differs between Python versions
-        relative = Path("data", "prices.csv")
-        absolute = Path(__file__).parent / relative
-        text = str(absolute)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(sys.implementation, "cache_tag", "any")
-        assert fingerprint(Prices).hex() == "dfc53384021172ac"
-
-
-def test_fingerprint_does_not_depend_on_line_endings(tmp_path, monkeypatch):
-    def code(source):
-        class Shop:
-            def fee(self):
-                from shop_fees import FEE
-
-                return FEE
-
-        (tmp_path / "shop_fees.py").write_bytes(source.encode())
-        importlib.invalidate_caches()
-        return fingerprint(Shop)
-
-    monkeypatch.syspath_prepend(tmp_path)
-    assert code("FEE = '1 €'\n") == code("FEE = '1 €'\r\n") != code("FEE = '2 €'\n")

@@ -220,6 +220,6 @@ def test_alarm_follows_a_declared_rename():
 
 @pytest.mark.contract("T5")
 def test_fingerprint_covers_a_class_that_only_annotations_name():
-    prints = [release(record(f"def net(self): return {n}"))[0].__quorate__.fingerprint for n in (1, 1, 2)]
+    prints = [release(record(f"def net(self): return {n}"))[0].__quorate__.release.own_code for n in (1, 1, 2)]
 
     assert prints[0] == prints[1] != prints[2]

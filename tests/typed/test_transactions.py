@@ -20,8 +20,7 @@ from pydantic import BaseModel
 
 from quorate import CommandFailed, Machine, Member, NoEffect, Refused, TookEffect, command, query
 from quorate.actors.runtime.slices import steps
-from quorate.typed.safety.bytecode import noted_fingerprint
-from quorate.typed.safety.fingerprints import whole_code
+from quorate.typed.releases.names import Name
 from quorate.typed.transactions.manager import Transactions
 from tests.typed.calls import copy, do, saved
 
@@ -574,12 +573,11 @@ def till():
     return Till, Rounded
 
 
-def test_barrier_changes_neither_a_fingerprint_nor_how_a_record_behaves():
+def test_barrier_changes_neither_a_name_nor_how_a_record_behaves():
     used, unused = till(), till()
 
     assert do(used[0](), "pay") == 3
-    assert whole_code(used[0]._typed) == whole_code(unused[0]._typed)
-    assert noted_fingerprint(*used) == noted_fingerprint(*unused)
+    assert Name(used[0]).code == Name(unused[0]).code
 
 
 @pytest.mark.parametrize("edit", ["order.cents += 1", "self.total += 1", "self.counts[0][1] = 2"])

@@ -110,9 +110,9 @@ def _state(makes: Sequence[Callable[[], Any]], machine: Any) -> bytes:
         return b"".join(chunks_of(machine.snapshot()))
     typed = machine.__quorate__
     if typed.schema.is_lacking:  # from an adopted replay until its switch; this class's form would omit some fields
-        codes = [make().__quorate__.release.own_code for make in makes]
-        if typed.release.code in codes:
-            in_force = Restart(codes.index(typed.release.code), b"".join(machine.snapshot()), ())
+        matches = [make().__quorate__.release.own.matches(typed.release.code) for make in makes]
+        if any(matches):
+            in_force = Restart(matches.index(True), b"".join(machine.snapshot()), ())
             typed = restarted(makes, in_force).__quorate__
     return b"".join(typed.comparable()[1])
 

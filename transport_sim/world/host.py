@@ -343,6 +343,8 @@ class Host:
     def new_spare(self) -> SessionMachine:
         """Return a replica for a second replay, which no check compares with the others."""
         machine = self._make(agrees=False)
+        if machine.typed is not None and self.machine.typed is not None:
+            machine.typed.release.own = self.machine.typed.release.own
         side: Any = machine.side
         return with_sessions(machine, self._world.setting.limits, make_store=lambda: side)
 

@@ -52,9 +52,9 @@ class KnownReleases:
             self._examples.append(make())
 
     def number_of(self, code: bytes) -> int:
-        """Return the first release with a fingerprint."""
+        """Return the first release with a code."""
         for number, example in enumerate(self._examples):
-            if example.__quorate__.release.own_code == code:
+            if example.__quorate__.release.own.matches(code):
                 return number
         raise InvariantError("T5", f"the log names the code {code.hex()}, which no member has had")
 
@@ -114,7 +114,7 @@ class ReferenceMachine(SnapshotMachine):
                 raise InvariantError("N11", f"a snapshot differs from the state of {self._owner} after step {number}")
 
     def _hand_over(self, code: bytes, position: int) -> None:
-        if code == self.typed.release.own_code:
+        if self.typed.release.own.matches(code):
             return
         restart = Restart(self._releases.number_of(code), self._inner_snapshot(), [(USE_LEVEL, self.typed.level)])
         try:

@@ -177,6 +177,8 @@ def _rollout(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Ite
     for id, other in sorted(release["others"].items()):
         state = "; its state is provisional" if id in provisional else ""
         yield f"{id} has other code: {_release_name(other)}{state}"
+        if other.get("differs_in"):  # a member of 0.4.0 does not report this
+            yield f"{id} differs in {', '.join(other['differs_in'])}"
     if release["waits_for"]:
         yield f"a switch waits for {release['waits_for']}"
 

@@ -17,6 +17,8 @@ names one release's code as the *code in force*, and only that code decides what
 
 Read in this order:
 
+    names.py       what makes a release: `project.py` reads the files and packages, `reach.py` finds the constants
+    differences.py in which of those parts two replicas differ
     entries.py     the three entries: MARK, SEAL and SWITCH
     trust.py       how far a replica's state is trusted, with the table of transitions
     in_force.py    what the entries do to one replica

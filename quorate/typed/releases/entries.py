@@ -33,7 +33,7 @@ class Seal(NamedTuple):
             it, without which a provisional member of 0.4.0 would fetch the state again after every seal.
         is_fence: whether no command lies between the mark and this entry, as during a switch.
         replayed_by: normally empty. If no replica had a certain state, the cluster adopts one that other code has
-            produced by replaying the log, and this is the fingerprint of that code.
+            produced by replaying the log, and this is the code of that release.
         base_index: the entry after which that replay began.
     """
 
@@ -53,10 +53,10 @@ class Switch(NamedTuple):
     """Puts a release in force.
 
     Attributes:
-        code: the fingerprint of the release's code.
+        code: the hash that names the release; see `names.py`.
         label: the user's name for it, or "".
-        python: the kind of bytecode from which the fingerprints were made.
-        queries: the fingerprint of each query.
+        python: how the hashes of the queries were made. They can be compared only if this is equal.
+        queries: a hash of each query.
         schema: the release's offer (see `Hooks.offer`), which defines what snapshots hold from this entry on.
     """
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
@@ -11,15 +10,13 @@ from typing import TYPE_CHECKING, Any, Protocol
 from quorate.actors.log import logger
 
 from ..safety.checksums import Checksums, by_field, difference, fields_table
-from ..safety.fingerprints import code_of, query_codes
 from ..specification import Specification
 from .entries import Mark, Seal, Switch, decode
+from .names import PYTHON, Name
 from .trust import Authoritative, Certain, Contradicted, Contradiction, Trust
 
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import DigestPolicy
-
-PYTHON = sys.implementation.cache_tag
 
 _OVERRULED = (
     "while this member was away, another release of {} took over by replaying entries {} to {}, and that replay has "
@@ -88,7 +85,7 @@ class ReleaseInForce:
     """One replica's view of the release in force. The package's docstring defines the terms.
 
     Attributes:
-        code, label: the fingerprint and the label in the last `Switch`; empty before the first.
+        code, label: the code and the label in the last `Switch`; empty before the first.
         switches: how often the code in force has changed.
         is_foreign: whether this replica's class is not the code in force.
         trust: how far the state can be trusted.
@@ -111,24 +108,22 @@ class ReleaseInForce:
         self.restore(None)
 
     @cached_property
+    def own(self) -> Name:
+        """The name of this replica's release; see `Hooks.name_release`. Until that is called, only the class counts."""
+        return Name(self._own.machine)
+
+    @property
     def own_code(self) -> bytes:
-        """The fingerprint of this class."""
-        return code_of(self._own)
+        """The code by which the log knows that name."""
+        return self.own.code
 
-    def own_switch(self, state: State, label: str) -> Switch:
+    def own_switch(self, state: State) -> Switch:
         """Return the entry that puts this class in force."""
-        return Switch(self.own_code, label, PYTHON, query_codes(self._own), state.offer())
-
-    def is_described(self, label: str) -> bool:
-        """Whether the last `Switch` has this release's queries and label.
-
-        The code's fingerprint covers neither, so they can change while the code in force stays the same.
-        """
-        return bool(self.code) and (self.label, self._queries) == (label, query_codes(self._own))
+        return Switch(self.own_code, self.own.label or "", PYTHON, self.own.queries, state.offer())
 
     def is_own_query(self, name: str) -> bool:
         """Whether the code in force lacks one of this class's queries, or is known to have another form of it."""
-        own = query_codes(self._own).get(name)
+        own = self.own.queries.get(name)
         theirs = self._queries.get(name)
         if own is None or not self.is_foreign:
             return False
@@ -136,7 +131,7 @@ class ReleaseInForce:
 
     def own_queries(self) -> list[str]:
         """Return the names of the queries for which `is_own_query` is true."""
-        return list(filter(self.is_own_query, query_codes(self._own))) if self.is_foreign else []
+        return list(filter(self.is_own_query, self.own.queries)) if self.is_foreign else []
 
     # Snapshots
 
@@ -158,7 +153,7 @@ class ReleaseInForce:
         self._python = python
         self._queries = queries
         self.switches = switches
-        self.is_foreign = bool(code) and code != self.own_code
+        self.is_foreign = bool(code) and not self.own.matches(code)
 
     # The transitions of `trust`
 
@@ -220,7 +215,7 @@ class ReleaseInForce:
         if seal.state:
             agrees = seal.matches(own, digest.results)
         else:
-            agrees = (self.own_code, self.trust.base_index) == (seal.replayed_by, seal.base_index)
+            agrees = self.own.matches(seal.replayed_by) and self.trust.base_index == seal.base_index
         if agrees:
             self._trust()
             if self.ran_index > seal.mark_index:

@@ -12,9 +12,19 @@ from quorate.actors.log import logger
 from quorate.raft.errors import ProposalRefused
 from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
 from quorate.raft.members.poll import other_replicas
-from quorate.raft.members.releases import PLAN, PRESENT, REPORT, RESULTS, SWITCH_PENDING, ReleaseNote
+from quorate.raft.members.releases import (
+    PARTS,
+    PLAN,
+    PRESENT,
+    REPORT,
+    RESULTS,
+    SWITCH_PENDING,
+    WHICH_PARTS,
+    ReleaseNote,
+)
 
 from . import reports
+from .differences import Differences
 from .entries import Seal, backwards
 from .evidence import Evidence, latest
 from .fitness import Fitness
@@ -45,7 +55,6 @@ MAX_LOG_GROWTH = 4  # in snapshot thresholds; a provisional replica cannot take 
 class Guard(Protocol):
     """What a `Rollout` needs of the member's `Guards`."""
 
-    label: str | None
     oversize: str
     evidence: Evidence
     healing: Healing
@@ -96,7 +105,8 @@ class Rollout:
         self._plan_ms = 0
         self._sent: tuple[int, str | None, Report] | None = None  # with the term and the leader
         self._due_ms: int | None = 0  # of the next periodic step; None outside a rollout
-        self._described_term = 0
+        self._differences = Differences(self._release.own)
+        self._first_switch_term = 0  # in which this leader has proposed it
         self._is_leaving = False
         self._fitness = Fitness(node, guard.typed, guard.migration)
         self._fetch_ms: int = node.now - MARK_MS  # when the last transfer began, and then when it ended
@@ -206,14 +216,35 @@ class Rollout:
             "code": release.code.hex(),
             "label": release.label or None,
             "own_code": release.own_code.hex(),
-            "own_label": self._guard.label,
+            "own_label": release.own.label or None,
             "provisional": not release.trust.is_certain,
-            "others": {id: {"code": code.hex(), "label": label or None} for id, code, label in plan.others},
+            "others": {
+                id: {"code": code.hex(), "label": label or None, "differs_in": self._differs_in(code)}
+                for id, code, label in plan.others
+            },
             "waits_for": self._waits_for(plan),
             "mixed_s": 0.0 if mixed_ms is None else (self._node.now - mixed_ms) / 1000,
             "switches": release.switches,
             "transfers": self._fetch.completed,
         }
+
+    def _differs_in(self, code: bytes) -> list[str]:
+        """Return the parts in which a release differs from that in force, if this replica has one of them and knows."""
+        release = self._release
+        if not release.is_foreign:
+            return self._differences.by_code.get(code, [])
+        return self._differences.by_code.get(release.code, []) if code == release.own_code else []
+
+    def _ask_for_differences(self) -> None:
+        release = self._release
+        plan = self._current_plan()
+        if self._node.configuration.feature_level < TRANSACTION_LEVEL:
+            return
+        others = {id: code for id, code, _ in plan.others}
+        holders = {id: release.code for id in plan.sources if id not in others}
+        for id, code in (holders if release.is_foreign else others).items():
+            if code not in self._differences.by_code:
+                self._send(id, WHICH_PARTS, self._differences.question())
 
     def _waits_for(self, plan: Plan) -> str | None:
         if plan.others:
@@ -226,7 +257,7 @@ class Rollout:
     # Messages
 
     def on_release_note(self, note: ReleaseNote, now: int) -> None:
-        """Record a report, a plan, the leader's checksums, or that a replica is present."""
+        """Record a report, a plan, the leader's checksums, or that a replica is present; or compare two names."""
         node = self._node
         is_mute = not node.outbox.hard_state_is_durable
         if note.kind == PLAN and is_mute and node.configuration.feature_level >= TRANSACTION_LEVEL:
@@ -244,6 +275,10 @@ class Rollout:
                 self._due_ms = now
             elif note.kind == PRESENT and (switching := self._current_switching()) is not None:
                 switching.present_ms[note.sender] = now
+            elif note.kind == WHICH_PARTS:
+                self._send(note.sender, PARTS, self._differences.answer(note.content))
+            elif note.kind == PARTS:
+                self._differences.record(note.content)
         except (ValueError, TypeError):
             node.drop("malformed", "the content of a release note")
 
@@ -292,12 +327,11 @@ class Rollout:
         """Return when `settle` must be called next. Outside a rollout, that is never."""
         release = self._release
         if self._due_ms is None:
-            node = self._node
-            if release.trust.is_authoritative and (node.leading is None or self._described_term == node.term):
+            if release.code and release.trust.is_authoritative:
                 return None
             self._due_ms = now
         if not release.code and self._plan is NO_PLAN:
-            return max(now, self._due_ms) if self._owes_description() else None
+            return max(now, self._due_ms) if self._owes_first_switch() else None
         switching = self._current_switching()
         has_news = self._sent != self._addressed_report() or (switching is not None and switching.has_work())
         if has_news or self._is_digesting():
@@ -319,31 +353,28 @@ class Rollout:
         is_due = self._due_ms is not None and self._due_ms <= now
         if is_due:
             self._due_ms = now + max(1, node.config.election_timeout_ms // SENDS_PER_TIMEOUT)
-        if self._owes_description():
+            self._ask_for_differences()
+        if self._owes_first_switch():
             with suppress(ProposalRefused):
-                if not release.is_described(self._guard.label or ""):
-                    node.propose(self._own_switch(), now)
-                self._described_term = node.term
+                node.propose(self._typed.switch_command(), now)
+                self._first_switch_term = node.term
         self._work_on_state()
         self._replace_state(now)
         if is_due or self._sent != self._addressed_report() or node.leading is not None:
             self._exchange(now)
         self._log_progress(now)
-        is_owing = node.leading is not None and self._described_term != node.term
         if self._current_plan() == NO_PLAN:
             self._plan = NO_PLAN
             self._guard.recorder.others = ()
-            if release.code and release.trust.is_authoritative and not (self.is_replacing or is_owing):
+            if release.code and release.trust.is_authoritative and not self.is_replacing:
                 self._due_ms = None
 
-    def _owes_description(self) -> bool:
-        """Whether this leader has yet to check, in this term, that the log describes its release.
-
-        If the log lacks the release, or has other queries or another label, the leader logs a `Switch` to its own code.
-        That changes no command's behaviour, so it needs no fence.
-        """
+    def _owes_first_switch(self) -> bool:
+        """Whether this leader has yet to put its release in force, in a log that names none."""
         node = self._node
-        if not (self._release.trust.is_authoritative and self._has_applied_term()) or self._described_term == node.term:
+        if self._release.code or self._first_switch_term == node.term:
+            return False
+        if not (self._release.trust.is_authoritative and self._has_applied_term()):
             return False
         schema = self._typed.schema
         has_schema = schema.schema is not None and not schema.is_lacking
@@ -352,9 +383,6 @@ class Rollout:
     def _has_applied_term(self) -> bool:
         leader = self._node.leading
         return leader is not None and self._node.log.applied_index >= leader.first_index
-
-    def _own_switch(self) -> bytes:
-        return bytes(self._typed.switch_command(self._guard.label or ""))
 
     # Reports
 
@@ -366,7 +394,7 @@ class Rollout:
     def _report(self) -> Report:
         """Return the report without its large fields, which `_detailed` adds."""
         release = self._release
-        report = Report(release.own_code, self._guard.label or "", self._is_leaving)
+        report = Report(release.own_code, release.own.label or "", self._is_leaving)
         if self._node.snapshots.restoring is not None or not release.code:
             return report
         report = report._replace(
@@ -395,7 +423,7 @@ class Rollout:
     def _detailed(self, report: Report) -> Report:
         report = report._replace(objection=self._fitness.objection)
         if report.takes_over:
-            return report if report.objection else report._replace(switch=self._own_switch())
+            return report if report.objection else report._replace(switch=self._typed.switch_command())
         if not report.has_digest:
             return report
         release = self._release
@@ -604,13 +632,15 @@ class Rollout:
             self._warnings += 1
             logger.warning(
                 "for {} minutes, {} has had other code than the release in force on {}; finish the deploy, or roll it "
-                "back. If no deploy is in progress, a constant that commands use differs between the processes, and "
-                "constants count as code: look for one that is read from the environment, or built from a set without "
-                "sorting it. See Stalled rollout in docs/runbook.md",
+                "back. If no deploy is in progress, make the hosts equal; see Stalled rollout in docs/runbook.md",
                 (now - self._mixed_ms) // 60_000,
                 name,
-                ", ".join(id for id, _, _ in plan.others),
+                ", ".join(self._with_differences(id, code) for id, code, _ in plan.others),
             )
+
+    def _with_differences(self, member: str, code: bytes) -> str:
+        parts = self._differs_in(code)
+        return f"{member} (it differs in {', '.join(parts)})" if parts else member
 
 
 def _has_holder(plan: Plan) -> bool:

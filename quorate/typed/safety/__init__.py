@@ -21,7 +21,6 @@ A refused class has changed nothing, so the previous release still starts. Read 
     level_6.py         the rules that hold instead until the first switch of code
     gaps.py            the calls that a class cannot reproduce, because it lacks a part of the code in force
     bytecode.py        which fields a method may use
-    fingerprints.py    whether the code has changed; `referents.py` says what each object consists of
     notebook.py        the file of notes; `recorder.py` fills it
     foresight.py       how a replay reads the entries before the first schema
     replay_check.py    the check of a replay against the notes

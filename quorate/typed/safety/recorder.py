@@ -48,7 +48,7 @@ class Recorder:
         self._flush_ms = None
         if self._typed.schema.generation != self._generation and self._replay.is_verified():
             self._generation = self._typed.schema.generation
-            self._notebook.put(CODE, self._replay.fingerprint)
+            self._notebook.put(CODE, self._release.own_code)
             self._notebook.put(SCHEMA, self._typed.saved_schema())
         unwritten = self._unwritten
         if not self._release.trust.is_certain:

@@ -6,7 +6,7 @@ the digest that it has noted; see `notebook.py`.
 
 What happens if the replay contradicts the notes depends on the member's code:
 
-- The code in force is refused. An unchanged fingerprint is no excuse, because it misses data files, libraries and much
+- The code in force is refused. An unchanged name is no excuse, because it misses data files, cached settings and much
   else. The one exception is a command that merely returns the time or a random value; see `second_replay.py`.
 - Other code is expected to differ. The replica gives its state up, and fetches one from its peers, if it has any; see
   `typed/releases/`.
@@ -15,7 +15,6 @@ What happens if the replay contradicts the notes depends on the member's code:
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from quorate.actors.accepted_changes import RESULTS, SKIPPED
@@ -191,12 +190,7 @@ class ReplayCheck:
     def _has_code_changed(self) -> bool:
         if self._release.code:
             return not self._release.trust.is_certain
-        return self._notebook.get(CODE) != self.fingerprint
-
-    @cached_property
-    def fingerprint(self) -> bytes:
-        """See `Hooks.noted_fingerprint`."""
-        return self._typed.noted_fingerprint
+        return self._notebook.get(CODE) != self._release.own_code
 
     def _is_unrepeatable(self, command: str, noted: int, replayed: int) -> bool:
         """Whether the last command's result differs from its note only because it holds the time or a random value.

@@ -37,14 +37,9 @@ class Drill(Releases):
     def _perform(self, script):
         script(self)
 
-    def _restart(self, releases, stop):
-        for site, release in releases.items():
-            site.keywords["release"] = str(release)
-        super()._restart(releases, stop)
-
     def _edited(self, *edits):
         release = self._current
-        for edit in edits:
+        for edit in (*edits, "label"):
             release = release.edited(edit, len(self._releases) + 1)
         self._releases[release.machine] = release
         return release

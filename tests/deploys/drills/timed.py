@@ -78,6 +78,7 @@ class TimedDrills(Drill):
         for worker in site.workers:
             worker.kill()
         site.release = release.machine
+        site.keywords["release"] = release.label
         site.start()
 
     def _deploy(self, site, release):

@@ -19,6 +19,8 @@ function lines(release, members) {
   for (const { id, node } of members.filter(({ id }) => Object.hasOwn(release.others, id))) {
     const state = node?.release?.provisional ? "; its state is provisional" : "";
     found.push(`${id} has other code: ${name(release.others[id])}${state}`);
+    const parts = release.others[id].differs_in ?? [];
+    if (parts.length) found.push(`${id} differs in ${parts.join(", ")}`);
   }
   if (release.waits_for) found.push(`A switch waits for ${release.waits_for}`);
   return found;

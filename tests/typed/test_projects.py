@@ -1,0 +1,259 @@
+"""A release's name covers the project's files as the process has loaded them, and the installed packages."""
+
+import importlib
+import os
+import py_compile
+import subprocess
+import sys
+import time
+import zipfile
+from itertools import count
+
+import pytest
+
+from quorate.typed.releases.names import Name
+
+pytestmark = pytest.mark.contract("T5")
+
+SHOP = """
+from quorate import Machine, command
+{}
+
+class Shop(Machine):
+    @command
+    def pay(self) -> int:
+        {}
+"""
+PLAIN = SHOP.format("", "return 1")
+SITE = "venv/lib/site-packages"
+
+
+def write(folder, files):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(text.encode())
+
+
+def replace(folder, files):
+    time.sleep(0.02)  # a file system's clock is coarse
+    write(folder, files)
+
+
+class Checkouts:
+    """Imports each project from a folder of its own, as a new process would."""
+
+    def __init__(self, tmp_path, monkeypatch):
+        self._folders = (tmp_path / f"checkout-{number}" for number in count())
+        self._tmp_path = tmp_path
+        self._path = list(sys.path)
+        self._monkeypatch = monkeypatch
+
+    def load(self, files, module="shop", path=("",), prepare=lambda folder: None):
+        self.forget()
+        self.folder = next(self._folders)
+        write(self.folder, files)
+        prepare(self.folder)
+        self._monkeypatch.setattr(sys, "path", [*(str(self.folder / each) for each in path), *self._path])
+        return importlib.import_module(module).Shop
+
+    def parts(self, *arguments, **options):
+        return Name(self.load(*arguments, **options), has_project=True).parts
+
+    def files(self, *arguments, **options):
+        return {each[5:] for each in self.parts(*arguments, **options) if each.startswith("file ")}
+
+    def forget(self):
+        for name, module in list(sys.modules.items()):
+            if name in ("shop", "app") or str(self._tmp_path) in repr(vars(module).get("__spec__")):
+                del sys.modules[name]
+
+
+@pytest.fixture
+def checkouts(tmp_path, monkeypatch):
+    checkouts = Checkouts(tmp_path, monkeypatch)
+    yield checkouts
+    checkouts.forget()
+
+
+def changed(before, after):
+    return {name for name, _ in before.items() ^ after.items()}
+
+
+def test_project_is_what_python_can_import_from_its_folder(checkouts):
+    code = ["manage.py", "fast.so", "app/__init__.py", "app/rules/eu/vat.py", "tools/load.py", "tools/more/x.py"]
+    rest = ["app.log", ".hidden.py", ".git/hook.py", "data/n1/x.py", f"{SITE}/lib.py", "old-copy/shop.py"]
+    rest += ["app/__pycache__/gone.pyc", "app/node_modules/gyp/x.py", "app/rates.csv"]
+
+    def link(folder):
+        if os.name == "posix":
+            (folder / "app" / "loop").symlink_to(folder / "app")
+            (folder / "broken.py").symlink_to("nowhere")
+
+    assert checkouts.files(dict.fromkeys(code + rest, "") | {"shop.py": PLAIN}, prepare=link) == {"shop.py", *code}
+
+
+def test_src_layout_has_the_packages_beside_the_machines(checkouts):
+    files = {"src/app/__init__.py": "", "src/app/shop.py": PLAIN, "src/fees/__init__.py": "", "setup.py": ""}
+
+    assert checkouts.files(files, "app.shop", ["src"]) == {"app/__init__.py", "app/shop.py", "fees/__init__.py"}
+
+
+def test_namespace_package_of_the_machine_counts_whole(checkouts):
+    files = {"app/store/shop.py": PLAIN, "app/fees/eu/vat.py": ""}
+
+    assert checkouts.files(files, "app.store.shop") == set(files)
+
+
+def test_module_of_a_package_has_the_same_project_as_a_script(checkouts):
+    files = {"app/__init__.py": "", "app/shop.py": PLAIN, "fees.py": ""}
+
+    assert checkouts.parts(files, "shop", ["app"]) == checkouts.parts(files, "app.shop")
+
+
+def test_installed_machine_has_only_its_package(checkouts):
+    files = {f"{SITE}/app/__init__.py": "", f"{SITE}/app/shop.py": PLAIN, f"{SITE}/other.py": ""}
+
+    assert checkouts.files(files, "app.shop", [SITE]) == {"app/__init__.py", "app/shop.py"}
+
+
+@pytest.mark.parametrize("file", ["pricing.py", "pricing/__init__.py", "pricing/eu/vat.py"])
+@pytest.mark.parametrize("use", [("import pricing", "return pricing"), ("", "import pricing")])
+def test_package_from_elsewhere_joins_the_project_unless_it_is_installed(checkouts, use, file):
+    def files(place):
+        project = {"own/shop.py": SHOP.format(*use), f"{place}/{file}": "", f"{place}/unused.py": ""}
+        return checkouts.files(project, path=["own", place])
+
+    assert files("editable") == {"shop.py", file}
+    assert files(SITE) == {"shop.py"}
+
+
+def test_project_without_sources_is_named_by_its_archive_or_its_bytecode(checkouts):
+    def archive(folder):
+        with zipfile.ZipFile(folder / "app.zip", "w") as zipped:
+            zipped.writestr("shop.py", PLAIN)
+
+    def bytecode(folder):
+        py_compile.compile(folder / "source.txt", folder / "shop.pyc")
+
+    assert checkouts.files({"README": ""}, path=["app.zip"], prepare=archive) == {"archive"}
+    assert checkouts.files({"source.txt": PLAIN}, prepare=bytecode) == {"shop.pyc"}
+
+
+def test_edit_of_a_module_that_a_command_imports_is_another_release_whether_or_not_it_is_loaded(checkouts):
+    def parts(fees, imports=""):
+        shop = checkouts.load({"shop.py": SHOP.format("", "from fees import FEE"), "fees.py": fees})
+        exec(imports)
+        return Name(shop, has_project=True).parts
+
+    first = parts("FEE = 10\n")
+
+    assert "fees" not in sys.modules
+    assert first == parts("FEE = 10\n", "import fees") == parts("FEE = 10\r\n")
+    assert changed(first, parts("FEE = 12\n")) == {"file fees.py"}
+
+
+def test_versions_of_packages_count_but_not_those_of_installers_or_vendored_ones(checkouts):
+    def parts(*metadata):
+        files = {f"{SITE}/{each}/METADATA": "" for each in metadata}
+        return checkouts.parts(files | {"shop.py": PLAIN}, path=["", SITE, f"{SITE}/lib/_vendor"])
+
+    first = parts("tz.data-1.0.dist-info", "Old-1-py3.11.egg-info")
+    ignored = ["pip-24.dist-info", "lib/_vendor/six-1.dist-info", "app.egg-info", "lib-2.data"]
+
+    assert first == parts("tz_data-1.0.dist-info", "Old-1-py3.11.egg-info", *ignored)
+    assert changed(first, parts("tz.data-1.1.dist-info")) == {"package tz_data", "package old"}
+
+
+def test_process_whose_files_were_replaced_after_the_import_has_a_name_of_its_own(checkouts):
+    old = {"shop.py": SHOP.format("import fees", "return 1"), "fees.py": "FEE = 10", "unused.py": ""}
+    new = {"fees.py": "FEE = 12", "unused.py": "pass", "lib-2.dist-info/METADATA": ""}
+
+    def stale():
+        shop = checkouts.load(old)
+        replace(checkouts.folder, new)
+        return Name(shop, has_project=True).parts
+
+    assert changed(stale(), checkouts.parts(old | new)) == changed(stale(), stale()) == {"file fees.py", "package lib"}
+
+
+@pytest.mark.skipif(os.name != "posix", reason="needs symbolic links")
+def test_process_whose_link_was_moved_after_the_import_has_a_name_of_its_own(checkouts):
+    files = {"v1/shop.py": PLAIN, "v2/shop.py": PLAIN + "FEE = 12"}
+    shop = checkouts.load(files, path=["current"], prepare=lambda folder: (folder / "current").symlink_to("v1"))
+    time.sleep(0.02)
+    (checkouts.folder / "current").unlink()
+    (checkouts.folder / "current").symlink_to("v2")
+
+    assert changed(Name(shop, has_project=True).parts, checkouts.parts(files, path=["v2"])) == {"file shop.py"}
+
+
+def test_file_from_a_host_whose_clock_is_ahead_keeps_the_name(checkouts):
+    def postdate(folder):
+        os.utime(folder / "shop.py", (time.time() + 3600,) * 2)
+
+    assert checkouts.parts({"shop.py": PLAIN}, prepare=postdate) == checkouts.parts({"shop.py": PLAIN})
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "from app.fees import FEE; return FEE",
+        "from .fees import FEE; return FEE",
+        "return importlib.import_module('app.fees').FEE",
+    ],
+)
+@pytest.mark.parametrize("package", [{"app/__init__.py": ""}, {}])
+def test_command_imports_the_modules_that_were_named_although_a_deploy_has_replaced_them(checkouts, body, package):
+    files = {"app/shop.py": SHOP.format("import importlib", body), "app/fees/__init__.py": "from rates import FEE"}
+    shop = checkouts.load(files | package | {"rates.py": "FEE = 10"}, "app.shop")
+    Name(shop, has_project=True)
+    replace(checkouts.folder, {"app/fees/__init__.py": "FEE = 12"})
+    (checkouts.folder / "rates.py").unlink()
+
+    assert shop().pay() == 10
+    assert importlib.reload(sys.modules["app.fees"]).FEE == 12
+
+
+def test_imports_are_left_alone_if_the_file_is_unchanged_or_no_command_imports(checkouts):
+    Name(checkouts.load({"shop.py": SHOP.format("", "import fees"), "fees.py": ""}), has_project=True)
+    assert type(importlib.import_module("fees").__loader__) is importlib.machinery.SourceFileLoader
+
+    Name(checkouts.load({"shop.py": SHOP.format("", "import json"), "fees.py": "FEE = 10"}), has_project=True)
+    replace(checkouts.folder, {"fees.py": "FEE = 12"})
+    assert importlib.import_module("fees").FEE == 12
+
+
+LIBRARIES = """
+import attrs, os, pydantic
+from django.conf import settings
+from django.dispatch import Signal
+
+settings.configure(FEE=int(os.environ["FEE"]), HOST=os.getpid())
+ITEMS = pydantic.TypeAdapter(list[int])
+PAID = Signal()
+PAID.connect(lambda **_: None, weak=False)
+CODES = {"a", "b", "c"}
+
+@attrs.frozen
+class Money:
+    cents: int
+
+@pydantic.validate_call
+def net(cents: int): return cents - settings.FEE
+"""
+PRINTING = """
+from quorate.typed.releases.names import Name
+print(Name(Shop, has_project=True).code.hex())
+"""
+
+
+@pytest.mark.system
+def test_processes_of_one_deployment_have_one_name_whatever_objects_their_commands_use(tmp_path):
+    source = SHOP.format(LIBRARIES, "return ITEMS, PAID.send(None), CODES, Money(1), net(1), __name__") + PRINTING
+
+    def name(seed, fee, *arguments):
+        write(tmp_path / seed, {"shop.py": source})
+        environment = os.environ | {"PYTHONHASHSEED": seed, "FEE": fee}
+        return subprocess.check_output([sys.executable, *arguments], cwd=tmp_path / seed, env=environment)
+
+    assert name("1", "10", "shop.py") == name("2", "10", "-c", "import setuptools, shop") != name("3", "12", "shop.py")
