@@ -171,7 +171,7 @@ SECTIONS = {
         Metric(
             "release_info",
             GAUGE,
-            "Always 1. The labels are the fingerprint and the `release` setting of the code in force, and of the "
+            "Always 1. The labels are the hash and the `release` setting of the code in force, and of the "
             "member's own.",
             ("code", "label", "own_code", "own_label"),
         ),

@@ -92,10 +92,10 @@ def test_retry_after_a_switch_gets_the_refusal_of_the_code_that_applied_it(shop)
     assert shop.submit(command) == first
 
 
-def test_edited_query_is_no_other_code(shop):
+def test_edited_query_is_other_code_and_works_at_once(shop):
     shop.deploy(SHOP.removesuffix("\n") + " * 2\n", "n3")
 
-    assert shop.holds("n3")
+    assert not shop.holds("n3")
     assert shop.query("n3", "revenue") == 180
 
 
@@ -576,4 +576,4 @@ def test_rollout_that_stays_mixed_warns(shop, monkeypatch):
         assert not [line for line in lines if "finish the deploy" in line]
         shop.cluster.run(3000)
 
-    assert sum("on n3; finish the deploy" in line for line in lines) == 3
+    assert sum("on n3 (it differs in constant FEE); finish the deploy" in line for line in lines) == 3

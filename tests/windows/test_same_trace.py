@@ -15,7 +15,7 @@ from tests.windows.wine import WITHIN_S
 def test_seed_gives_the_same_trace_on_both_systems(wine, tmp_path):
     version = wine.python("-c", "import sys; print(sys.implementation.cache_tag)").strip()
     if version != sys.implementation.cache_tag:
-        pytest.skip(f"needs {version}, as on Windows: traces hold fingerprints of a typed machine's bytecode")
+        pytest.skip(f"needs {version}, as on Windows: traces hold hashes of a typed machine's bytecode")
     source = Path(traces.__file__).read_bytes()
     (wine.folder / "traces.py").write_bytes(source.replace(b"\n", b"\r\n"))  # as Git checks it out there
     wine.python("traces.py", "recorded", 1)

@@ -41,7 +41,7 @@ class Canaries(Drill):
         self._hand_over()
         if self._leader() is canary:
             raise InvariantError("T5", f"{canary.host.id} is handed the leadership, although it has other code")
-        warning = f"other code than the release in force on {canary.host.id};"
+        warning = f"other code than the release in force on {canary.host.id} (it differs in function Shop.tip, label);"
         service.expect("T5", lambda: not signals.said(warning) and "nobody warns of the mixed releases", 3 * WARNING_S)
         service.run(service.timeout_s)
         self._check_canary(canary, release, service.now_s() - began_s)
