@@ -258,7 +258,7 @@ def test_transfer_moves_on_when_its_source_becomes_provisional(shop):
     shop.call("pay", 100)
     cluster.run_until(lambda: cluster.node("n3").log.is_held)
 
-    shop.start(REFACTORED, "n2")
+    shop.start(DEARER.replace("12", "11"), "n2")  # a harmless edit could be verified before any plan shows it
 
     cluster.run_until(lambda: shop.status("n3")["transfers"] == 1, timeout_ms=cluster.election_timeout_ms)
 
