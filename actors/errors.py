@@ -280,6 +280,10 @@ class Compacted(NoEffect):
         self.first = first
 
 
+_FIX_FORWARD = (
+    "If that release cannot run, fix forward: give every member a corrected release whose commands still do what they "
+    "did in it. Or set accept-changes to results, which may lose acknowledged writes"
+)
 SAVE_FIRST = (
     "wait until it is ready, and let it take a snapshot before you deploy this one. It takes one when you stop it with "
     "close(); SIGTERM does that only in a daemon, or if your program handles it. From Quorate 0.4 on, you can instead "
@@ -302,22 +306,19 @@ class ReplayDiffers(FatalError):
     """Entries in the log have another effect than before the restart, so the member does not start (contract T5)."""
 
     def __init__(
-        self, machine: str, index: int, what: str, *, has_code_changed: bool = True, unsaveable: str = ""
+        self, machine: str, index: int, what: str, *, wanted: str = "", is_holder: bool = False, unsaveable: str = ""
     ) -> None:
-        if has_code_changed and unsaveable:
-            super().__init__(
-                f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
-                f"release. It has left no snapshot, because {unsaveable}"
+        change = f"replaying entry {index} changes {what}"
+        if is_holder:
+            cause = (
+                f"{change}, so something that {machine} uses has changed, such as a file, a cached setting or a time "
+                "zone, or it depends on the real time or on chance; start this release in its earlier environment"
             )
-        elif has_code_changed:
-            super().__init__(
-                f"the code of {machine} has changed, and replaying entry {index} changes {what}; start the previous "
-                f"release, {SAVE_FIRST}. Or set accept-changes to results, which may lose acknowledged writes"
-            )
+        elif wanted:
+            cause = f"the code of {machine} has changed, and {change}; start the release that wrote it, {wanted}"
         else:
-            super().__init__(
-                f"replaying entry {index} changes {what}, so something that {machine} uses has changed, such as a "
-                "pattern, a file or a time zone, or it depends on the real time or on chance; start the previous "
-                f"release in its environment, {SAVE_FIRST}. Or set accept-changes to results, which may lose "
-                "acknowledged writes"
-            )
+            cause = f"{machine} or something that it uses has changed, and {change}; start the release that wrote it"
+        if unsaveable and not is_holder:
+            super().__init__(f"{cause}. It has left no snapshot, because {unsaveable}")
+        else:
+            super().__init__(f"{cause}, {SAVE_FIRST}. {_FIX_FORWARD}")

@@ -30,6 +30,12 @@ def no_idle_snapshots(monkeypatch):
 
 
 @pytest.fixture
+def early_commands(monkeypatch):
+    """For a log as 0.4.0 may have written it: the leaders in this process take commands before the first switch."""
+    monkeypatch.setattr("quorate.typed.guards.Guards.awaits_first_switch", False)
+
+
+@pytest.fixture
 def frequent_comparisons(monkeypatch):
     """The members that this process starts compare their states a second after a write, instead of a minute."""
     monkeypatch.setattr(state_digest, "EVERY_MS", 1000)

@@ -107,12 +107,11 @@ def _check_provisional(typed: TypedMachine, last_index: int) -> None:
     """Refuse a replay by other code than that in force if the log contradicts it, and else warn (contract T5)."""
     release = typed.release
     if release.trust.contradiction is not None:
-        raise ReplayDiffers(typed.name, *release.trust.contradiction)
+        raise ReplayDiffers(typed.name, *release.trust.contradiction, wanted=release.title)
     if not release.trust.is_certain:
         logger.bind(provisional=True).warning(
-            "this class is not the code of {} that was in force for entries {} to {}. No recorded result or digest "
-            "contradicts its replay, but records may be missing, and a command may have had an effect that they do not "
-            "show; to rule that out, use the release that wrote those entries",
+            "this class is not the code of {} that was in force for entries {} to {}. No record contradicts its "
+            "replay, but records may be missing; to rule out a change, use the release that wrote those entries",
             typed.name,
             release.trust.base_index + 1,
             last_index,

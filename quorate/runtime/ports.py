@@ -226,7 +226,7 @@ class Ports:
         wall: the time of day, and the seeds of a typed machine's random numbers.
         random_bits: returns a number with that many random bits.
         new_machine, new_store: create the node's state machine, and the key-value store beside it.
-        new_spare: creates a replica for a second replay; see `Guards`.
+        new_spare: creates a replica for an audit or a trial; see `Guards`.
         watch_loop: starts a watchdog that reports when the loop is blocked.
         observer: gets the node's events before any part of the member does.
     """

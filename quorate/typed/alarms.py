@@ -19,7 +19,7 @@ from .runs import drained, paced
 from .safety.in_force import SchemaInForce
 from .scalars import Choice
 from .specification import Specification
-from .transactions.journal import current, stable
+from .transactions.journal import Step, current, stable
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
@@ -221,6 +221,14 @@ class Alarms:
     def _log(self, alarm: Alarm) -> None:
         if (journal := current.get()) is not None:
             journal.log((Alarms._put, self, alarm, self._set.get(alarm)))
+
+    def _net_change(self, steps: list[Step]) -> list[list[Any]]:
+        """Describe the alarms that these steps have set or cancelled; see `transactions.effects`."""
+        timers = {alarm: self._set.get(alarm) for _, _, alarm, _ in steps}
+        return [
+            [method, [each.key if type(each) is Packed else each for each in args], timer and timer[0]]
+            for (method, args, *_), timer in timers.items()
+        ]
 
     def _put(self, alarm: Alarm, timer: _Timer | None) -> None:
         if timer is None:

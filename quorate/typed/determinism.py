@@ -92,14 +92,12 @@ class Guard:
 
     Attributes:
         is_strict: whether such a call fails; at earlier feature levels it only logs a warning.
-        count: the number of calls that have asked for the wall clock or randomness.
         host_dependence: describes the last I/O or use of the environment.
         seeded: the ids of the generators that the running call has seeded.
     """
 
     def __init__(self, machine: Any, failures: Failures) -> None:
         self.is_strict = True
-        self.count = 0
         self.host_dependence = ""
         self.seeded: set[int] = set()
         self._name: str = machine.name
@@ -124,7 +122,6 @@ class Guard:
             return
         verdict = self._verdict
         self._verdict = None
-        self.count += 1
         if not self.is_strict:
             self._log_once(logger.warning, f"{verdict}; from feature level 8 on, such a call fails")
         elif error is None or isinstance(error, Exception):

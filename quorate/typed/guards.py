@@ -14,7 +14,7 @@ from quorate.actors.log import logger
 from quorate.actors.machine import with_sessions
 from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.errors import ReadFailed
-from quorate.raft.features import SCHEMA_LEVEL
+from quorate.raft.features import RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
 
 from .releases.evidence import Evidence
@@ -49,7 +49,6 @@ class CheckedMachine(MachineWrapper):
         machine: `sessions`, or a wrapper of it.
         notes: the storage for the notes; None to run without them.
         accepted: the losses that the user has accepted, from `actors.accepted_changes`.
-        make_spare: returns another `sessions` in its initial state; by default, around a copy of the typed machine.
         label: the user's name for this release, or ""; None in a tool, which does not know it.
 
     Raises:
@@ -65,7 +64,6 @@ class CheckedMachine(MachineWrapper):
         sessions: SessionMachine,
         notes: Notes | None,
         accepted: Collection[str] = (),
-        make_spare: Callable[[], SessionMachine] | None = None,
         label: str | None = None,
     ) -> None:
         super().__init__(machine)
@@ -86,10 +84,6 @@ class CheckedMachine(MachineWrapper):
         self.unsaveable = Unsaveable(node, self.notebook)
         self.evidence = Evidence(typed.release, self.notebook.found)
         self.foresight = Foresight(node, sessions, self.notebook.get(notebook.SCHEMA))
-        self._make_blank = self._make_initial = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
-        if make_spare is None and node.snapshots.newest is None:
-            initial = typed.initial_copy().__quorate__
-            self._make_initial = lambda: with_sessions(initial.initial_copy(), sessions.limits)
         self.replay = ReplayCheck(
             node,
             machine,
@@ -99,7 +93,6 @@ class CheckedMachine(MachineWrapper):
             self.foresight,
             self.unsaveable,
             accepted,
-            partial(self.foresight.spare, self._make_initial),
             self.is_member,
         )
 
@@ -120,6 +113,7 @@ class Guards(CheckedMachine):
     """The top layer of a member's typed machine. Its actor completes it with `join`, before the node runs.
 
     Args:
+        make_spare: returns another `sessions` in its initial state; by default, around a copy of the typed machine.
         wall: the source of a `raft.members.wall_clock.WallClock`.
         label: the user's name for this member's release, if any.
 
@@ -140,8 +134,13 @@ class Guards(CheckedMachine):
         wall: Wall | None = None,
         label: str | None = None,
     ) -> None:
-        super().__init__(node, machine, sessions, notes, accepted, make_spare, label or "")
-        checksums = self.typed.checksums
+        super().__init__(node, machine, sessions, notes, accepted, label or "")
+        typed = self.typed
+        checksums = typed.checksums
+        self._make_blank = self._make_initial = make_spare or (lambda: with_sessions(typed.blank(), sessions.limits))
+        if make_spare is None and node.snapshots.newest is None:
+            initial = typed.initial_copy().__quorate__
+            self._make_initial = lambda: with_sessions(initial.initial_copy(), sessions.limits)
         self.wall = wall
         self.oversize = self._check_size()
         self.recorder = checksums.recorder = Recorder(node, self.typed, self.notebook, self.evidence, self.replay)
@@ -261,6 +260,13 @@ class Guards(CheckedMachine):
         if self.sessions.is_store_only:
             return False
         return self.replay.is_verified() and not self.replay.has_skipped and not self.migration.is_unchecked
+
+    @property
+    def awaits_first_switch(self) -> bool:
+        """Whether this leader must hold its callers' commands, since the log does not yet say whose code runs them."""
+        if self._release.code or self._node.leading is None or self._node.configuration.feature_level < RELEASE_LEVEL:
+            return False
+        return not (self.sessions.is_store_only or self.sessions.is_postponed or self.trials.level_problem)
 
     @property
     def is_replacing(self) -> bool:

@@ -16,11 +16,10 @@ from quorate.actors.runtime.slices import holding
 from quorate.raft.errors import EntryTooLarge
 from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
 
-from . import answers
 from .encoding import LEVEL, Unacceptable
 from .errors import WrongState
 from .guards import CheckedMachine, Guards
-from .packing import pack, pack_state, unpack_request, unpacker
+from .packing import pack_state, unpack_request, unpacker
 from .quota import size
 from .quota.meter import Meter
 from .releases import entries
@@ -35,10 +34,6 @@ from .transactions.classes import class_of
 if TYPE_CHECKING:
     from quorate.actors.machine_stack import GuardedMachine
     from quorate.raft.machines.protocols import TypedMachine
-
-# The checksum of a refusal covers only its code; see `Replica.apply`.
-_REFUSALS = {crc32(code.encode()) for code in (answers.REFUSED, answers.TOO_EARLY, answers.UNKNOWN, answers.UNFIT)}
-_FLAGS = {crc32(pack(value)) for value in (True, False, None)}
 
 
 class Hooks:
@@ -183,16 +178,6 @@ class Hooks:
         """Name the fields in which the state differs from a table; "" if none does, or it cannot be read."""
         return difference(self.fields_table(), table, other="")
 
-    def is_verdict(self, command: str, checksum: int) -> bool:
-        """Whether a result may be the command's report on whether it has changed anything.
-
-        That is so for a refusal, and for True, False or None from a command that uses a field. If such a result differs
-        in a replay, the state may differ too.
-        """
-        if checksum in _REFUSALS:
-            return True
-        return checksum in _FLAGS and any(command in users for users in self._machine._typed.field_users.values())
-
     @property
     def migrates(self) -> bool:
         """Whether the class overrides `Machine.migrate`."""
@@ -228,11 +213,6 @@ class Hooks:
         A machine is part of a reference cycle, so its memory would otherwise wait for the garbage collector.
         """
         self._replica.discard(self._machine)
-
-    @property
-    def nondeterministic_calls(self) -> int:
-        """The number of commands and alarms that have asked for the wall clock or randomness."""
-        return self._replica.guard.count
 
     def one_capture(self) -> AbstractContextManager[object]:
         """See `Replica.one_capture`, which covers `comparable` and `trial` too."""

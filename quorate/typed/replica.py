@@ -141,12 +141,12 @@ class Replica:
             checksums.command = "" if refusal.code in (answers.UNKNOWN, answers.TOO_EARLY) else name
         elif self.is_first or request[0] != 0x30:
             outcome = b""  # encoding 1 depends on the order of fields
-        name, entry = checksums.command, checksums.entry
+        name = checksums.command
         checksums.results[name] = crc32(outcome, checksums.results.get(name, 0) ^ 1)  # an empty outcome counts too
         if checksums.outcomes is not None and not (
             schema.watched and isinstance(schema, Level6Schema) and schema.lacks_result_of(name)
         ):
-            checksums.outcomes += entry.index, entry.term, crc32(outcome)
+            checksums.record(crc32(outcome))
         if self.release.is_foreign:
             self._note_foreign_call(name)
         checksums.has_run = self.has_history = True
@@ -163,8 +163,8 @@ class Replica:
         self._check_writes(method, self.release.ran_index)
 
     def _check_writes(self, method: str, index: int) -> None:
-        """Give up a provisional state if the code in force may have written more than this class could."""
-        gaps = self.schema.gaps
+        """Give up a provisional state if the code in force may have written more, and has recorded no effects."""
+        gaps = None if self.transactions.are_on else self.schema.gaps
         if (
             gaps
             and method in gaps.in_state
@@ -255,8 +255,12 @@ class Replica:
             except Refused as refusal:
                 return answers.refused(refusal, self._encoding(shape), self.level)
             answer = self._result(shape, result)
-            transaction.commit()
+            self._commit(transaction)
             return answer
+
+    def _commit(self, transaction: Any) -> None:
+        checksums = self.checksums
+        checksums.effect = transaction.commit(None if checksums.outcomes is None else self.schema.stored)
 
     def _result(self, shape: Shape, result: Any) -> bytes:
         declared = shape.declared
@@ -315,7 +319,13 @@ class Replica:
             self._note_foreign_call(alarm.method.removesuffix(TYPED))
         if self._unfit_alarms and alarm in self._unfit_alarms:
             del self._unfit_alarms[alarm]
-            return
+        else:
+            self._call_alarm(machine, alarm)
+        if self.checksums.outcomes is not None and self.transactions.are_on:
+            self.checksums.command = alarm.method.removesuffix(TYPED)
+            self.checksums.record(0)
+
+    def _call_alarm(self, machine: Replicated, alarm: Alarm) -> None:
         name, args = call_of(self.schema, alarm, SORTED_VALUE if self.transactions.are_on else VALUE_2)
         stored = alarm.method.removesuffix(TYPED)
         if stored in self.schema.watched and isinstance(self.schema, Level6Schema):
@@ -326,9 +336,9 @@ class Replica:
             with self.transactions.begin(vars(machine), args, self._carried) as transaction:
                 with self.guard:
                     method(*args)
-                transaction.commit()
+                self._commit(transaction)
         except SawDeleted:
-            eagerly(self.ring, machine, alarm)
+            eagerly(self._call_alarm, machine, alarm)
         except Exception as error:
             if isinstance(error, Refused) and not self.is_first:
                 return

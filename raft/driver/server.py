@@ -11,7 +11,7 @@ from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
 from ..messages import Append
-from ..node import Node
+from ..node import Gate, Node
 from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
 from .machine_reads import RESTORING
@@ -184,7 +184,7 @@ class SharingActor(RaftActor):
         return entries[len(replies) :]
 
 
-class TypedActor(SharingActor):
+class TypedActor(SharingActor, Gate):
     """The actor of a typed machine, which must be wrapped in its `quorate.typed.guards.Guards`."""
 
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.
@@ -298,7 +298,7 @@ class TypedActor(SharingActor):
             return False
         if super()._must_hold(now):
             return not (self.node.features.is_held and self._machine.trials.level_problem)
-        return not self._rollout.may_append()
+        return bool(self._machine.awaits_first_switch) or not self._rollout.may_append()
 
     def _apply(self, entries) -> None:
         """Apply the leading commands, or else one entry that may need the whole state. The others wait a batch."""

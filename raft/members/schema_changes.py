@@ -8,7 +8,7 @@ additions, and dropped fields are erased. A switch of code needs only a quorum, 
 """
 
 from ..errors import ProposalRefused
-from ..features import SCHEMA_LEVEL
+from ..features import RELEASE_LEVEL, SCHEMA_LEVEL
 from ..machines.session_commands import set_schema
 from ..messages import Message
 from .poll import Poll, other_replicas
@@ -129,14 +129,15 @@ class SchemaChanges:
         may_wait = bool(silent) and is_early
         wishes = self._poll.responses()
         # A member that has responded may be worth waiting for too: a switch of code outdates its wish.
-        decision = self._typed.schema.decide(wishes, not silent, is_early)
+        is_complete = not silent or (is_absent and self._is_first_due())
+        decision = self._typed.schema.decide(wishes, is_complete, is_early)
         if not may_wait and (wishes or not is_replaying):
             self._is_requested = False
         if decision is None:
             return False
         payload, adopts = decision
         commands = [set_schema(payload)]
-        if adopts and machine.version.newest > machine.version.in_force:
+        if adopts and not silent and machine.version.newest > machine.version.in_force:
             commands.append(machine.version.command(machine.version.newest))  # all members have this version
             is_allowed = self._may_raise(commands, now)
             if is_allowed is None:
@@ -154,6 +155,10 @@ class SchemaChanges:
         except ProposalRefused:
             pass  # the next poll comes soon
         return True
+
+    def _is_first_due(self) -> bool:
+        """Whether commands wait for the first schema, so that it must not wait for a member that is down."""
+        return self._typed.schema.schema is None and self._node.configuration.feature_level >= RELEASE_LEVEL
 
     def _send(self, member: "str | None", wish: bytes) -> None:
         assert member is not None

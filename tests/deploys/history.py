@@ -39,7 +39,7 @@ class Window:
     Attributes:
         first, last: their indexes.
         releases: those that ran at the time.
-        noted: the calls whose checksums were within reach, so that their results must stand.
+        noted: the entries whose records were within reach, so that their results and effects must stand.
     """
 
     first: int
@@ -89,7 +89,8 @@ class History:
             if any(_explains(release, event) and written == fields.keys() & release.fields for release in in_force):
                 continue
             changed += 1
-            others = {release for window in windows for release in window.releases}
+            unchecked = [each for each in windows if not each.noted.issuperset(range(first, last + 1))]
+            others = {release for window in unchecked for release in window.releases}
             if not any(_explains(release, event) for release in others):
                 raise InvariantError("T5", f"{in_force} cannot explain {event} in entry {first}, which wrote {written}")
         self._check_results(events, replayed)
@@ -115,7 +116,8 @@ class History:
                 continue
             result = self.results[event.number]
             implied = {"pay": paid, "audit": total}.get(event.method)
-            if result != implied and all(event.number in window.noted for window in replayed[length]):
+            _, index = self.commands[event.number]
+            if result != implied and all(index in window.noted for window in replayed[length]):
                 raise InvariantError("T5", f"{event} has returned {result}, but the state implies {implied}")
 
     def _check_reports(self, events, fields, replayed):

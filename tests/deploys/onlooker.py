@@ -59,7 +59,8 @@ class Onlooker:
         self._transfers = defaultdict(set)  # by term: those that its leader has begun
         self._windows = {}  # by the index and term of a seal
         self._stopping = defaultdict(dict)  # by site and run: the index that a clean stop must save
-        self._noted = defaultdict(set)  # by site and its count of power losses: the calls whose checksums it has
+        self._noted = defaultdict(set)  # by site and its count of power losses: the entries whose records it has
+        self._applied = {}  # by site and run: the last index that a holder has applied
         self._leaders = {}  # by call: the site that has committed it, its run, and when
 
     def after_batch(self, site):
@@ -79,13 +80,14 @@ class Onlooker:
         leader, run, power_losses, committed_s = self._leaders[number]
         if leader.host.starts != run or leader.runtime is None:
             return  # another member may have answered a retry
-        self._noted[leader, power_losses].add(number)
+        _, index = self._history.commands[number]
+        self._noted[leader, power_losses].add(index)
         notes = {site: self._noted[site, site.power_losses] for site in self._sites}
 
         def deliver():
             for site in self._reached(leader, committed_s - self._service.timeout_s):
                 if site is not leader:
-                    notes[site].add(number)
+                    notes[site].add(index)
 
         self._service.scheduler.after(int(DELIVERY_S * 1e6), deliver)
 
@@ -100,7 +102,8 @@ class Onlooker:
     def may_contradict(self):
         """Whether members that all reach each other may be unable to replay what the code in force has done."""
         in_force = self._history.in_force
-        is_edited = any(self._releases[site.release].factors != in_force.factors for site in self._sites)
+        running = [self._releases[site.release] for site in self._sites]
+        is_edited = any(each.factors != in_force.factors or {*in_force.fields} - {*each.fields} for each in running)
         has_tail = self._effect_index > max(map(self._saved_index, self._sites))
         return is_edited and has_tail and not any(map(self._is_holder, self._sites))
 
@@ -192,8 +195,31 @@ class Onlooker:
         if len(host.machine.inner.trail) > self._length:
             self._length = len(host.machine.inner.trail)
             self._effect_index = applied_index
+        self._follow_records(site, applied_index)
         if not site.runtime.state.ending:
             self._stopping[site][host.starts] = applied_index
+
+    def _follow_records(self, site, applied_index):
+        """A holder records what it applies: at once if it leads, and else soon, unless it stops first."""
+        host = site.host
+        run = site, host.starts
+        first = max(self._applied.get(run, 0), _snapshot_index(site)) + 1
+        self._applied[run] = applied_index
+        noted = self._noted[site, site.power_losses]
+        indexes = range(first, applied_index + 1)
+
+        def write():
+            self._note_faults()
+            if host.starts == run[1] and self._broken_s[host.id] < applied_s:
+                noted.update(indexes)
+
+        applied_s = self._service.now_s()
+        if not indexes or host.replay.replay.is_replaying:
+            return
+        if host.node.leading is not None:
+            noted.update(indexes)
+        else:
+            self._service.scheduler.after(int(DELIVERY_S * 1e6), write)
 
     def _saved_index(self, site):
         """Return up to which entry a site has saved the state, or should have when it stopped cleanly."""

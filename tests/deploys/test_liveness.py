@@ -33,7 +33,7 @@ def is_settled(cluster):
 
 
 @pytest.mark.contract("T4", "M15")
-def test_member_that_skipped_a_call_reports_its_class_once_the_first_schema_arrives():
+def test_member_that_skipped_a_call_reports_its_class_once_the_first_schema_arrives(early_commands):
     releases = Releases(First)
     with Scenario(3, machine=releases) as cluster:
         polls = cluster.drop(SchemaNote)
@@ -151,7 +151,7 @@ def test_first_schema_that_is_truncated_leaves_no_trace(is_used_at_once):
 
 
 @pytest.mark.contract("T4", "M16")
-def test_replica_that_replays_from_another_default_before_the_first_schema_is_healed():
+def test_replica_that_replays_from_another_default_before_the_first_schema_is_healed(early_commands):
     field = Part(2, "total", "total", 5)
     before = Design((field,), (Part(1, "key", "key", None),), ())
     names = before.compiled()
@@ -192,6 +192,7 @@ def test_rollback_works_after_two_failed_switches_to_an_adopted_replay(no_idle_s
     def deploy(release, snapshot_ms):
         cluster.kill(*IDS)
         for id in IDS:
+            cluster.host(id).notes.replace(b"")  # as a power failure may
             releases.classes[id] = release
             cluster.slow_snapshots(id, snapshot_ms)
         cluster.restart(*IDS)

@@ -1,4 +1,4 @@
-"""A replay that contradicts its notes is refused, also if the code's fingerprint is the same."""
+"""A replay that contradicts its notes is refused, also if the release has the same name."""
 
 from io import StringIO
 
@@ -12,11 +12,11 @@ from tests.support.scenario import Scenario
 
 pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots")]
 
-# These stand for the environment: no fingerprint covers them, and the simulator does not object to them.
-BANNED, ERAS_PASSED = StringIO(), StringIO()
+# These stand for the environment: no release's name covers them, and the simulator does not object to them.
+BANNED, IS_REVERSED = StringIO(), StringIO()
 
 SHOP = """
-import random, time
+import time
 from quorate import Machine, Refused, command
 
 def is_valid(name):
@@ -51,11 +51,6 @@ class Shop(Machine):
         return now
 
     @command
-    def try_register_measured(self, name: str) -> bool:
-        time.monotonic()
-        return self.try_register(name)
-
-    @command
     def try_register_timed(self, name: str) -> tuple[bool, int]:
         return self.try_register(name), time.perf_counter_ns()
 
@@ -64,12 +59,8 @@ class Shop(Machine):
         return time.perf_counter_ns()
 
     @command
-    def era(self) -> int:
-        return int(time.time()) // 10**12 + len(ERAS_PASSED.getvalue())
-
-    @command
-    def coin(self) -> bool:
-        return random.SystemRandom().random() < 0.5
+    def any_order(self) -> list[str]:
+        return sorted(self.users, reverse=bool(IS_REVERSED.getvalue()))
 
     @command
     def ticket(self) -> int:
@@ -85,7 +76,7 @@ def set_to(variable, value):
 
 
 def compiled(source):
-    names = {"__name__": "shop", "BANNED": BANNED, "ERAS_PASSED": ERAS_PASSED}
+    names = {"__name__": "shop", "BANNED": BANNED, "IS_REVERSED": IS_REVERSED}
     exec(source, names)
     return names["Shop"]
 
@@ -140,7 +131,7 @@ class Service:
 @pytest.fixture(autouse=True)
 def _empty_environment():
     set_to(BANNED, "")
-    set_to(ERAS_PASSED, "")
+    set_to(IS_REVERSED, "")
 
 
 @pytest.fixture
@@ -163,7 +154,7 @@ def service(request, level):
         cluster.abandon()
 
 
-@pytest.mark.parametrize("command", ["register", "try_register", "register_timed", "try_register_measured"])
+@pytest.mark.parametrize("command", ["register", "try_register", "register_timed", "register_quietly"])
 @pytest.mark.parametrize("has_clock", [False, True])
 def test_changed_environment_is_refused_at_every_start_with_nothing_changed(service, command, has_clock):
     if has_clock:
@@ -174,7 +165,7 @@ def test_changed_environment_is_refused_at_every_start_with_nothing_changed(serv
 
     set_to(BANNED, "bob")
     for _ in range(3):
-        assert f"changes the result of {command}, so something that Shop uses has changed" in service.restart()
+        assert f" of {command}, so something that Shop uses has changed" in service.restart()
         assert (service.host.notes.read(), service.host.snapshot_index) == before
 
     set_to(BANNED, "")
@@ -205,8 +196,8 @@ def test_loss_needs_to_be_accepted_only_once(service):
     assert service.users == ["ann"]
 
 
+@pytest.mark.parametrize("level", [TRANSACTION_LEVEL - 1])
 def test_digest_refuses_a_loss_that_no_result_shows(service):
-    service.call("clock")
     service.call("register_quietly", "bob")
     service.cluster.run(70_000)
     set_to(BANNED, "bob")
@@ -237,15 +228,13 @@ def test_refused_replay_notes_no_results_of_its_own(service):
     assert service.users == ["ann", "bob", "cat"]
 
 
-@pytest.mark.parametrize(
-    ("command", "level"), [("clock", FEATURE_LEVEL), ("era", TRANSACTION_LEVEL - 1), ("coin", TRANSACTION_LEVEL - 1)]
-)
-def test_command_that_merely_returns_the_time_or_chance_restarts_with_a_warning(service, command):
+@pytest.mark.parametrize("command", ["clock", "any_order"])
+def test_unchanged_release_starts_with_a_warning_if_only_a_result_differs(service, command):
     for number in range(40):
         service.call(command)
         service.call("register", f"user {number}")
     service.cluster.run(70_000)
-    set_to(ERAS_PASSED, "1")
+    set_to(IS_REVERSED, "1")
 
     with captured_log() as lines:
         assert not service.restart()
@@ -263,21 +252,29 @@ def test_returning_the_time_does_not_excuse_an_edit(service):
     assert service.users == ["ann", "bob"]
 
 
-def test_returning_the_time_does_not_excuse_an_edit_at_level_6():
-    releases = Releases(compiled(SHOP))
-    with Scenario(1, machine=releases, compare_ms=60_000, snapshot_entries=10_000, feature_level=6) as cluster:
-        service = Service(cluster, releases)
-        service.call("try_register_timed", "bob")
-
-        assert "the code of Shop has changed" in service.restart(SHOP.replace("BANNED.getvalue()", '"bob"'))
-        cluster.abandon()
-
-
 @pytest.mark.parametrize("level", [TRANSACTION_LEVEL - 1])
-def test_reading_the_clock_does_not_excuse_an_edit(service):
-    service.call("era")
+def test_result_that_differs_is_refused_where_no_effect_was_recorded(service):
+    service.call("clock")
 
-    assert "the code of Shop has changed" in service.restart(SHOP.replace("// 10**12", "// 10**12 + 1"))
+    assert "changes the result of clock" in service.restart()
+
+
+def test_other_code_must_repeat_the_results_too(service):
+    service.call("register", "bob")
+
+    assert "changes the result of register" in service.restart(SHOP.replace("return len(", "return -len("))
+
+
+def test_refusal_names_the_release_that_it_wants_and_a_corrected_one_starts_too(service):
+    code = service.host.replay.release_status()["code"]
+    service.call("register_quietly", "bob")
+
+    refusal = service.restart(SHOP.replace("users.append(name)", 'users.append(name.replace("o", "0"))'))
+
+    assert f"changes the effect of register_quietly; start the release that wrote it, code {code}," in refusal
+    assert "fix forward" in refusal
+    assert not service.restart(SHOP.replace("perf_counter_ns", "monotonic_ns"))
+    assert service.users == ["ann", "bob"]
 
 
 def test_command_that_stores_the_time_that_it_returns_is_refused(service):
@@ -285,5 +282,5 @@ def test_command_that_stores_the_time_that_it_returns_is_refused(service):
     service.call("register", "bob")
 
     for _ in range(2):
-        assert "the field tickets" in service.restart()
+        assert "the result of ticket" in service.restart()
     assert not service.restart(accepted=("results",))

@@ -66,7 +66,7 @@ def test_used_command_can_be_rolled_back_once_no_call_of_it_is_replayed(bank, cr
     bank.call("withdraw", 1)
     bank.stop(crashes)
     if crashes:
-        with pytest.raises(QuorateError, match="start the previous release"):
+        with pytest.raises(QuorateError, match="start the release that wrote it"):
             bank.start(BANK)
         bank.start(ADDITIONS["command"])
         bank.stop()
@@ -136,7 +136,7 @@ def test_comparison_that_falls_due_while_the_last_snapshot_is_written_fires_no_a
 
 
 @pytest.mark.contract("T4", "T5")
-def test_alarm_that_falls_due_after_the_quorum_has_stopped_is_replayed_like_an_unanswered_call():
+def test_alarm_that_falls_due_after_the_quorum_has_stopped_does_not_prevent_a_rollback():
     with new_bank(3) as bank:
         *followers, leader = deploy_unused_field_and_sweep(bank, period_ms=200)
         for id in followers:
@@ -149,7 +149,7 @@ def test_alarm_that_falls_due_after_the_quorum_has_stopped_is_replayed_like_an_u
             site.release = compiled(BANK + SWEEP)
             process = site.start().process
 
-        bank.service.expect("T4", lambda: "changes the effect of sweep" not in process.why_not_ready())
+        bank.service.expect("T4", process.why_not_ready)
 
 
 def deploy_unused_field_and_sweep(bank, period_ms):
@@ -216,7 +216,9 @@ def test_release_whose_replay_is_refused_serves_no_local_reads():
         for site in service.sites.values():
             site.release = compiled(BANK.replace("+= amount", "+= 2 * amount"))
         processes = [site.start().process for site in service.sites.values()]
-        service.expect("T5", lambda: [each for each in processes if "previous release" not in each.why_not_ready()])
+        service.expect(
+            "T5", lambda: [each for each in processes if "the release that wrote it" not in each.why_not_ready()]
+        )
 
         for process in processes:
             with pytest.raises(QuorateError, match="has not caught up"):
@@ -237,6 +239,8 @@ def test_refusal_names_the_edited_command_and_not_a_later_result_that_follows_fr
         for site in service.sites.values():
             site.release = compiled(DOUBLED + audit)
         processes = [site.start().process for site in service.sites.values()]
-        service.expect("T5", lambda: [each for each in processes if "previous release" not in each.why_not_ready()])
+        service.expect(
+            "T5", lambda: [each for each in processes if "the release that wrote it" not in each.why_not_ready()]
+        )
 
         assert all("the result of deposit" in each.why_not_ready() for each in processes)

@@ -105,7 +105,7 @@ def test_edited_body_is_found_in_a_directory_which_stays_unchanged(check, data):
     code, output = check(DOUBLED, data)
 
     assert (code, contents(data)) == (1, before)
-    assert "changes the result of deposit; start the previous release" in output
+    assert "changes the result of deposit; start the release that wrote it" in output
 
 
 @pytest.mark.parametrize(

@@ -28,6 +28,10 @@ class Shop(Machine):
         self.total += cents - FEE
 
     @command
+    def nothing(self) -> None:
+        pass
+
+    @command
     def clock(self) -> int:
         return time.perf_counter_ns()
 

@@ -10,7 +10,7 @@ from tests.deploys.releases import Releases
 from tests.support.scenario import Scenario
 from tests.typed.rollouts import DEARER, SHOP, Shop, compiled
 
-pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots")]
+pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots", "early_commands")]
 
 DEAREST = SHOP.replace("FEE = 10", "FEE = 15")
 
@@ -55,7 +55,7 @@ def test_member_is_refused_if_the_switch_is_lost(shop, monkeypatch):
 
     cluster.kill("n1")
 
-    with pytest.raises(ReplayDiffers, match="start the previous release"):
+    with pytest.raises(ReplayDiffers, match="start the release that wrote it"):
         cluster.run(10_000)
 
 
@@ -74,7 +74,7 @@ def test_member_without_notes_does_not_overrule_those_that_have_them(shop, code)
     shop.start(DEARER, *holders)
     shop.start(code, "n4")
 
-    cluster.run_until(lambda: "start the previous release" in shop.why_not_ready("n2"))
+    cluster.run_until(lambda: "start the release that wrote it" in shop.why_not_ready("n2"))
     shop.deploy(SHOP, "n1")
     shop.wait_ready(*holders, "n4")
     assert shop.query("n2", "revenue") == 90

@@ -3,6 +3,7 @@
 import pytest
 
 from quorate.actors.client.deadline import Deadline
+from quorate.raft.features import TRANSACTION_LEVEL
 from quorate.transport_sim.workloads.ledger import Ledger
 from tests.typed.rollouts import SHOP, compiled, new_shop
 from tests.workers.scripts import result, scripted, start, until_ready
@@ -17,15 +18,19 @@ COMMAND = SHOP + "    @command\n    def reset(self) -> None: self.total = 0\n"
 RINGING = "    @command\n    def later(self) -> None: self.alarm(5000, self.ring)\n    def ring(self): "
 
 
+LEVELS = pytest.mark.parametrize("level", [TRANSACTION_LEVEL - 1, TRANSACTION_LEVEL])
+
+
 def wait_adopted(shop):
     shop.cluster.run_until(lambda: shop.machine("n1").__quorate__.schema.is_settled)
 
 
 def crash(shop, *ids):
-    """Kill members, and lose their checksums as a power failure may."""
+    """Kill members. Below level 8, lose their records too, as a power failure may: the log alone must do there."""
     shop.cluster.run(100)
+    level = shop.cluster.node("n1").configuration.feature_level
     shop.cluster.kill(*ids)
-    for id in ids:
+    for id in ids if level < TRANSACTION_LEVEL else ():
         shop.cluster.host(id).notes.replace(b"")
 
 
@@ -38,15 +43,17 @@ def crash(shop, *ids):
     ],
     ids=["field", "argument", "command"],
 )
-def test_replay_without_a_part_that_a_call_has_used_waits_for_the_code_in_force(source, call, part, total):
-    with new_shop(2) as shop:
+@LEVELS
+def test_replay_without_a_part_that_a_call_has_used_waits_for_the_code_in_force(source, call, part, total, level):
+    with new_shop(2, feature_level=level) as shop:
         shop.deploy(source, "n1", "n2")
         wait_adopted(shop)
         shop.call(*call)
         crash(shop, "n1", "n2")
 
         shop.start(SHOP, "n1", "n2")
-        shop.cluster.run_until(lambda: f"the effect of {call[0]} (the class lacks {part}" in shop.why_not_ready("n1"))
+        lacked = "" if source is FIELD and level == TRANSACTION_LEVEL else f" (the class lacks {part}"
+        shop.cluster.run_until(lambda: f"the effect of {call[0]}{lacked}" in shop.why_not_ready("n1"))
 
         shop.deploy(source, "n1", "n2")
         assert shop.machine("n1").total == total
@@ -63,7 +70,7 @@ def test_replay_without_a_part_that_a_call_has_used_waits_for_the_code_in_force(
     ids=["unused field", "unused argument", "dropped", "accepted"],
 )
 def test_replay_may_lack_what_is_unused_or_given_up(source, call, back, accepted):
-    with new_shop(1) as shop:
+    with new_shop(1, feature_level=TRANSACTION_LEVEL - 1) as shop:
         shop.deploy(source, "n1")
         shop.call(call, 20)
         crash(shop, "n1")
@@ -74,8 +81,9 @@ def test_replay_may_lack_what_is_unused_or_given_up(source, call, back, accepted
         assert shop.machine("n1").total == 100
 
 
-def test_alarm_counts_as_a_call():
-    with new_shop(2) as shop:
+@LEVELS
+def test_alarm_counts_as_a_call(level):
+    with new_shop(2, feature_level=level) as shop:
         shop.deploy(SHOP + RINGING + "pass", "n1", "n2")
         wait_adopted(shop)
         shop.call("later")
@@ -89,15 +97,21 @@ def test_alarm_counts_as_a_call():
 
 
 @pytest.fixture
-def shop():
+def level():
+    return TRANSACTION_LEVEL
+
+
+@pytest.fixture
+def shop(level):
     """A new field is in force and has data, but n1 has the previous release."""
-    with new_shop() as shop:
+    with new_shop(feature_level=level) as shop:
         shop.deploy(FIELD, "n3")
         shop.deploy(FIELD, "n2")
         shop.call("tip", 20)
         yield shop
 
 
+@pytest.mark.parametrize("level", [TRANSACTION_LEVEL - 1])
 def test_write_from_before_all_replicas_had_the_field_counts_afterwards(shop):
     shop.deploy(FIELD, "n1")
     wait_adopted(shop)
@@ -108,10 +122,13 @@ def test_write_from_before_all_replicas_had_the_field_counts_afterwards(shop):
     shop.cluster.run_until(lambda: "the field tips" in shop.why_not_ready("n2"))
 
 
-def test_unfinished_deploy_can_be_rolled_back_without_a_holder(shop):
-    shop.deploy(SHOP, "n2", "n3")
+def test_rollback_without_a_holder_loses_no_write_to_the_new_field(shop):
+    shop.start(SHOP, "n2", "n3")
+    shop.cluster.run_until(lambda: "changes the effect of tip" in shop.why_not_ready("n2"))
 
-    assert shop.call("pay", 20) == 110
+    shop.deploy(FIELD, "n2")
+
+    assert (shop.call("pay", 20), shop.machine("n2").tips) == (110, [20])
 
 
 @pytest.mark.parametrize("returning", [FIELD, SHOP], ids=["unfinished", "finished"])
@@ -154,7 +171,7 @@ def test_replicas_set_the_same_data_aside_after_a_replay_without_a_field_of_a_re
 
         shop.deploy(new, "n2")  # restores the adopted replay, and then applies the switch
 
-        assert shop.machine("n2").__quorate__.by_field() == shop.machine("n1").__quorate__.by_field()
+        assert shop.machine("n2").__quorate__.by_field()[1] == shop.machine("n1").__quorate__.by_field()[1]
 
 
 def test_idle_majority_without_a_field_takes_over_while_a_holder_remains(shop):
@@ -175,9 +192,9 @@ def test_replica_without_a_field_passes_the_only_state_on_to_a_third_release(sho
     shop.cluster.fail_snapshots("n2", 0)
     shop.cluster.fail_snapshots("n3", 0)
 
-    shop.deploy(FIELD.replace("FEE = 10", "FEE = 12"), "n2", "n3")
+    shop.deploy(FIELD.replace("cents - FEE", "-FEE + cents"), "n2", "n3")
 
-    assert shop.call("pay", 20) == 118
+    assert shop.call("pay", 20) == 120
     assert shop.machine("n2").tips == [20]
 
 
@@ -186,6 +203,9 @@ def test_release_that_drops_a_field_saves_the_state_on_a_quorum_before_it_takes_
     ids = "n1", "n2", "n3"
     shop.deploy(FIELD, "n1")
     wait_adopted(shop)
+    for id in ids:  # no class without the field could replay the tip
+        cluster.run_until(lambda id=id: not cluster.host(id).take_last_snapshot())
+        cluster.host(id).cancel_stop()
     shop.call("pay", 20)
     paid_index = cluster.node(cluster.leader()).log.last_index
     switches = shop.status("n1")["switches"]

@@ -7,7 +7,7 @@ from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import ChangeInProgress, InvalidChange, NotLeader, ReadFailed
 from quorate.raft.features import RELEASE_LEVEL
 from quorate.raft.machines.session_commands import CLOCK, in_session, register
-from quorate.raft.members.releases import ReleaseNote
+from quorate.raft.members.releases import RESULTS, ReleaseNote
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
 from quorate.raft.messages import AppendAccepted
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -432,7 +432,7 @@ def test_result_that_only_the_dead_holder_has_computed_is_not_contradicted(pair)
     assert pair.call("pay", 100) == 180
 
     pair.cluster.kill("n1")
-    pair.cluster.run_until(lambda: "start the previous release" in pair.why_not_ready("n2"))
+    pair.cluster.run_until(lambda: "start the release that wrote it" in pair.why_not_ready("n2"))
     assert pair.cluster.node("n2").log.last_index < 30  # it has waited behind one fence
 
     pair.deploy(SHOP, "n1")
@@ -448,7 +448,7 @@ def test_replay_stays_refused_while_the_only_replica_with_the_record_is_rolled_b
     cluster.run(50)
     cluster.release(notes)
     cluster.elect("n2")
-    cluster.run_until(lambda: "start the previous release" in pair.why_not_ready("n2"))
+    cluster.run_until(lambda: "start the release that wrote it" in pair.why_not_ready("n2"))
 
     cluster.kill("n1")
     cluster.run(30 * cluster.election_timeout_ms)
@@ -457,8 +457,13 @@ def test_replay_stays_refused_while_the_only_replica_with_the_record_is_rolled_b
     assert pair.call("pay", 100) == 270
 
 
+def lose_shared_records(cluster):
+    cluster.drop(ReleaseNote, matches=lambda note: note.kind == RESULTS)
+
+
 def test_digest_in_the_log_still_refuses_a_replay_after_a_restart(pair):
     pair.cluster.drop(StateChunk)
+    lose_shared_records(pair.cluster)
     pair.deploy(DEARER, "n2")
     pair.call("tip", 100)
     pair.cluster.run(1500)
@@ -474,6 +479,7 @@ def lose_leader_beside_a_stalled_holder(stall_timeouts, **settings):
     with new_shop(5, witnesses=["n4", "n5"], **settings) as shop:
         cluster = shop.cluster
         cluster.elect("n2")
+        lose_shared_records(cluster)
         shop.deploy(DEARER, "n3")
         shop.call("tip", 100)
         cluster.run(10)
@@ -560,7 +566,7 @@ def test_log_learns_the_queries_of_a_release_that_edits_no_command(shop):
 def test_previous_release_on_one_member_recovers_a_refused_deploy(shop):
     assert shop.call("pay", 100) == 180
     shop.start(DEARER, *ALL)
-    shop.cluster.run_until(lambda: all("start the previous release" in shop.why_not_ready(id) for id in ALL))
+    shop.cluster.run_until(lambda: all("start the release that wrote it" in shop.why_not_ready(id) for id in ALL))
 
     shop.deploy(SHOP, "n2")
 

@@ -37,7 +37,7 @@ def _deploy_again(host: Host) -> None:
 
 
 def _is_refused(host: Host) -> bool:
-    return host.replay is not None and "start the previous release" in host.replay.why_not_ready()
+    return host.replay is not None and "start the release that wrote it" in host.replay.why_not_ready()
 
 
 def _has_replayed(host: Host) -> bool:

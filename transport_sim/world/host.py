@@ -341,7 +341,7 @@ class Host:
             self.start()
 
     def new_spare(self) -> SessionMachine:
-        """Return a replica for a second replay, which no check compares with the others."""
+        """Return a replica for an audit or a trial, which no check compares with the others."""
         machine = self._make(agrees=False)
         if machine.typed is not None and self.machine.typed is not None:
             machine.typed.release.own = self.machine.typed.release.own

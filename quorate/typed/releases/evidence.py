@@ -1,4 +1,4 @@
-"""Checks a provisional replica's results against those that the code in force has returned for the same entries.
+"""Checks what a provisional replica's entries did against the outcomes that the code in force has recorded for them.
 
 One differing checksum shows that the provisional state is wrong, without waiting for the next digest.
 """
@@ -10,14 +10,13 @@ from itertools import islice
 
 from quorate.raft.machines.protocols import ReplicatedRelease
 
+from ..safety.checksums import differing_part
 from .trust import Contradiction
 
 MAX_KEPT = 4096  # checksums of each kind; older ones are dropped, and the next digest covers their entries
 
-Outcome = tuple[int, int, int]  # an entry's index and term, and the checksum of its result
+Outcome = tuple[int, int, int]  # an entry's index and term, and the checksum of its effect and its result
 Outcomes = dict[tuple[int, int], int]
-
-_WHAT = "its result"
 
 
 class Evidence:
@@ -27,8 +26,8 @@ class Evidence:
         noted: see `Notebook.found`.
 
     Attributes:
-        recorded: the checksums of the results that the code in force has returned, by index and term.
-        replayed: the checksums of this replica's own results, likewise.
+        recorded: the checksums of the outcomes under the code in force, by index and term.
+        replayed: the checksums of this replica's own outcomes, likewise.
     """
 
     def __init__(self, release: ReplicatedRelease, noted: dict[int, tuple[int, int]]) -> None:
@@ -48,8 +47,8 @@ class Evidence:
         for index, term, checksum in outcomes:
             kept[index, term] = checksum
             is_in_doubt = not release.trust.is_certain and index > release.trust.base_index
-            if is_in_doubt and others.get((index, term), checksum) != checksum:
-                release.contradict(index, _WHAT)
+            if is_in_doubt and (other := others.get((index, term), checksum)) != checksum:
+                release.contradict(index, f"its {differing_part(checksum, other)}")
         if len(kept) > 2 * MAX_KEPT:
             for key in list(islice(kept, len(kept) - MAX_KEPT)):
                 del kept[key]
@@ -61,6 +60,7 @@ def latest(outcomes: Outcomes) -> tuple[Outcome, ...]:
 
 
 def contradictions(recorded: Iterable[Outcome], replayed: Iterable[Outcome]) -> list[Contradiction]:
-    """Return the entries at which one replica's replay differs from the results that another has recorded."""
+    """Return the entries at which one replica's replay differs from the outcomes that another has recorded."""
     theirs = {(index, term): checksum for index, term, checksum in replayed}
-    return [Contradiction(index, _WHAT) for index, term, own in recorded if theirs.get((index, term), own) != own]
+    pairs = ((index, own, theirs.get((index, term), own)) for index, term, own in recorded)
+    return [Contradiction(index, f"its {differing_part(own, other)}") for index, own, other in pairs if own != other]

@@ -13,7 +13,7 @@ from ..safety.checksums import Checksums, by_field, difference, fields_table
 from ..specification import Specification
 from .entries import Mark, Seal, Switch, decode
 from .names import PYTHON, Name
-from .trust import Authoritative, Certain, Contradicted, Contradiction, Trust
+from .trust import Authoritative, Certain, Contradicted, Contradiction, Trust, Vetoing
 
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import DigestPolicy
@@ -166,6 +166,16 @@ class ReleaseInForce:
         """Record that the state is wrong as of an entry."""
         self.trust = self.trust.contradicted(Contradiction(index, what))
         self.has_disagreed = True
+
+    def veto(self, index: int, what: str) -> None:
+        """Record that this holder's replay of an entry differs from its own record of it."""
+        self.trust = Vetoing(index - 1, "", Contradiction(index, what), index)
+
+    @property
+    def title(self) -> str:
+        """The name of the release in force, for messages; "" before the first switch."""
+        code = f"code {self.code.hex()}" if self.code else ""
+        return f"{self.label} ({code})" if self.label else code
 
     def diverge(self, index: int, what: str) -> None:
         """Record that the state differs from the majority's. When that began is unknown, so no entry is trusted."""

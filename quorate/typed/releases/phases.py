@@ -9,6 +9,8 @@
 | Marked         | it logs the `Seal` of a certain state, or of a replay       | Sealed   |
 | Sealed         | a quorum has saved that state, and it logs the `Switch`     | Switched |
 | Marked, Sealed | the fence times out, or the switch is no longer due         | Open     |
+| not Switched   | a holder vetoes, and no healthy quorum overrules it         | Vetoed   |
+| Vetoed         | that is over                                                | Open     |
 | Switched       | it has applied that entry                                   | Open     |
 
 The leader appends commands only while it is `Open`. No phase is replicated, so there is nothing to abort.
@@ -44,6 +46,10 @@ class Resuming:
     """Commands wait until the leader has judged whether to continue its predecessor's switch."""
 
 
+class Vetoed:
+    """Commands wait, and no state is offered, because the code in force has not repeated what it did."""
+
+
 @dataclass
 class Marked:
     """The replicas compute their digests."""
@@ -69,4 +75,4 @@ class Switched:
 
 
 Fenced = Marked | Sealed | Switched
-Phase = Open | Resuming | Fenced
+Phase = Open | Resuming | Vetoed | Fenced

@@ -49,7 +49,8 @@ class Report(NamedTuple):
         is_certain, is_lost: see `Trust`.
         wants_mark: whether it needs a mark and a seal, because its state is provisional or reads are waiting.
         can_save: whether it can take a snapshot of a certain state.
-        objection: why its class could not take the state when it last checked, or "".
+        objection: why its class could not take the state when it last checked, or "". A holder that is lost gives
+            its `ReplayCheck.veto` here.
         fence_index: the fence that it has reached, or 0. The remaining fields belong to that fence.
         has_digest: whether its digest is complete. The report then includes `at_fence`.
         is_saved: whether it has the state that the seal names on disk.

@@ -130,7 +130,8 @@ class Rollout:
         is_fenced = switching is not None and switching.is_fenced()
         if is_fenced or node.log.readable_index < node.leading.first_index or not self._release.trust.is_authoritative:
             return False
-        self.open_term = node.term
+        if self._release.code:
+            self.open_term = node.term
         return True
 
     def successor(self) -> str | None:
@@ -421,7 +422,7 @@ class Rollout:
         )
 
     def _detailed(self, report: Report) -> Report:
-        report = report._replace(objection=self._fitness.objection)
+        report = report._replace(objection=self._guard.replay.veto or self._fitness.objection)
         if report.takes_over:
             return report if report.objection else report._replace(switch=self._typed.switch_command())
         if not report.has_digest:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.actors.errors import ReplayDiffers
@@ -19,9 +18,9 @@ from quorate.raft.members.poll import other_replicas
 from quorate.raft.quorum import reached
 
 from .entries import Mark, Seal, backwards, encode
-from .evidence import contradictions
+from .evidence import MAX_KEPT, contradictions
 from .in_force import ReleaseInForce
-from .phases import Fence, Fenced, Marked, Open, Phase, Resuming, Sealed, Switched
+from .phases import Fence, Fenced, Marked, Open, Phase, Resuming, Sealed, Switched, Vetoed
 from .reports import LIFETIME, NO_PLAN, AtFence, Plan, Report
 from .trust import Contradiction
 
@@ -79,7 +78,7 @@ class Switching:
         self._last_call_ms: int = LAST_CALL_HEARTBEATS * leader.node.config.heartbeat_interval_ms
         self._release = release
         self._machine = machine
-        self._replay_differs = partial(ReplayDiffers, machine, unsaveable=unsaveable)
+        self._unsaveable = unsaveable
         self._diverged = diverged
         self._reported_ms: dict[str, int] = {}
         self._departing: dict[str, int] = {}  # until when each replica counts as leaving, since it is to be removed
@@ -160,6 +159,12 @@ class Switching:
             self._served_ms = now
         if isinstance(self.phase, Switched):
             return self._plan("its last log entry to commit")
+        if veto := self._veto():
+            self.phase = Vetoed()
+            self._refusal = "" if self._awaited(lambda each: each.is_offered, now) else veto
+            return self._plan("a majority whose replay agrees with its records")._replace(sources=(), is_switching=True)
+        if isinstance(self.phase, Vetoed):
+            self._refusal = ""
         if self._own.is_lost:
             # A leader cannot replace its state while it leads.
             self._transfer(self.successor() or self._best_of(self._sources()), now)
@@ -247,6 +252,13 @@ class Switching:
             if is_restoring or is_last_call or now - self._served_ms < grace * self._timeout_ms:
                 awaited.append(id)
         return awaited
+
+    def _veto(self) -> str:
+        """Return the complaint of a holder whose replay differs, unless a quorum has replayed its log without one."""
+        lost = {id: each for id, each in self.reports.items() if each.code == self._release.code and each.is_lost}
+        vetoes = {id: each.objection for id, each in lost.items() if each.objection}
+        healthy = [id for id, each in self.reports.items() if each.is_offered and id not in vetoes]
+        return next(iter(vetoes.values())) if vetoes and not self._is_quorum(healthy) else ""
 
     # Which code
 
@@ -378,10 +390,10 @@ class Switching:
             self.phase = Sealed(fence, seal_index)
         if seal_index and seal.replayed_by:
             logger.warning(
-                "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them; "
-                "those commands may now have had a different effect, which the recorded results and digests cannot "
-                "rule out. During a deploy, stop members with close(), for example from a SIGTERM handler, so that "
-                "only calls that got no answer are replayed",
+                "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them, "
+                "and has matched every record within reach. An entry may have changed if a power failure has lost its "
+                "record, or only an absent member has that. During a deploy, stop members with close(), for example "
+                "from a SIGTERM handler, so that only calls that got no answer are replayed",
                 self._machine,
                 seal.base_index + 1,
                 seal.mark_index,
@@ -400,21 +412,37 @@ class Switching:
         base_index = max(each.base_index for each in states.values())
         found: list[Contradiction] = []
         for id in [id for id, each in states.items() if each.base_index == base_index]:
-            found = []
-            for code, theirs in self._evidence.values():
-                is_repeated = code == self.reports[id].code and base_index < theirs.contradicted_index
-                if theirs.contradiction is not None and (is_repeated or base_index < theirs.min_base_index):
-                    found.append(Contradiction(*theirs.contradiction))
-            for _, theirs in self._evidence.values():
-                differing = contradictions(theirs.recorded, states[id].replayed)
-                found += [each for each in differing if each.at_index > base_index]
+            found = self._objections(self.reports[id].code, states[id])
             if not found or any(each.accepts_loss for each in states.values()):
                 return id
-        error = self._replay_differs(*found[0])
+        error = self._replay_differs(*min(found, key=lambda each: each.what.startswith("its")))  # prefer a name
         if not other_replicas(self._node):
             raise error
         self._refusal = str(error)
         return None
+
+    def _objections(self, code: bytes, replay: AtFence) -> list[Contradiction]:
+        """Return what the replicas hold against a replay by some code.
+
+        A replica's own contradiction vetoes every replay, as only that replica has checked all its records. Once it
+        has stopped, it speaks only against its own code, or a corrected release could not take over.
+        """
+        found = []
+        for id, (their_code, theirs) in self._evidence.items():
+            is_veto = (their_code == code or id in self.reports) and replay.base_index < theirs.contradicted_index
+            if theirs.contradiction is not None and (is_veto or replay.base_index < theirs.min_base_index):
+                found.append(Contradiction(*theirs.contradiction))
+        for their_code, theirs in self._evidence.values():
+            differing = contradictions(theirs.recorded, replay.replayed)
+            found += [each for each in differing if each.at_index > replay.base_index]
+            # Its report had no room for its older records, so those vouch only for its own state.
+            is_cut = len(theirs.recorded) == MAX_KEPT and theirs.recorded[0][0] > replay.base_index + 1
+            if is_cut and theirs.contradiction is None and their_code != code and theirs.state != replay.state:
+                found.append(Contradiction(replay.base_index + 1, "the state after it, or a later entry does"))
+        return found
+
+    def _replay_differs(self, index: int, what: str) -> ReplayDiffers:
+        return ReplayDiffers(self._machine, index, what, wanted=self._release.title, unsaveable=self._unsaveable)
 
     def _confirm(self, phase: Sealed, fenced: Reports, target: bytes, is_late: bool, now: int) -> str:
         takers = [id for id in self._candidates() if id in fenced and fenced[id].code == target and fenced[id].switch]

@@ -8,6 +8,7 @@
 | any but Contradicted   | it differs from a `Seal`, which does not show it is wrong | Lost          |
 | Lost                   | a `Switch` makes the replay permanent that it differs from| Contradicted  |
 | any                    | a record, a `Seal` or a majority shows that it is wrong   | Contradicted  |
+| Authoritative          | its own replay contradicts its own records                | Vetoing       |
 | any                    | it restores a snapshot, or matches a `Seal` that binds it | Certain       |
 
 In the last row, a holder becomes `Authoritative`.
@@ -105,3 +106,7 @@ class Contradicted(Lost):
     def contradicted(self, found: Contradiction) -> Contradicted:
         earliest = min(self.contradiction, found, key=lambda each: each.at_index)
         return replace(self, contradiction=earliest, contradicted_index=max(self.contradicted_index, found.at_index))
+
+
+class Vetoing(Contradicted):
+    """The code in force has not repeated what it did. Other holders may be as wrong, so it takes a majority's state."""

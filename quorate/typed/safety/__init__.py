@@ -24,7 +24,6 @@ A refused class has changed nothing, so the previous release still starts. Read 
     notebook.py        the file of notes; `recorder.py` fills it
     foresight.py       how a replay reads the entries before the first schema
     replay_check.py    the check of a replay against the notes
-    second_replay.py   whether a result differs because its command returns the time, or because of an edit
     unsaveable.py      why a replay was needed at all, if a value in the state lets no snapshot succeed
     trial_snapshots.py finds such a value early, and keeps the feature level from rising
     migration.py       runs `migrate` on a copy, before a version takes effect; `replica_copy.py` makes the copy

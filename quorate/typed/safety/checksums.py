@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from quorate.raft.machines.session_table import SessionTable
 
 REPLIES_BYTES = 4  # see `Checksums.of_replies`
+RESULT_BITS = 32  # the low part of an outcome's checksum; the rest is its effect's, which is 0 below feature level 8
 
 _KEEPS_VOTING = (
     "{} has diverged from the leader's replica as of entry {}, in {}, and no majority agrees on either; this member "
@@ -42,7 +43,8 @@ class Checksums:
             checks its copy against them (H9), and a member of 0.4.0 expects them in snapshots and seals.
         entry: the entry that is being applied.
         command: the name of the last command; cheaper than reading it from the request.
-        outcomes: the index, term and checksum of each command, until a `Recorder` takes them; None without one. The
+        effect: the checksum of the last call's effect, until `record` takes it.
+        outcomes: the index, term and checksum of each entry, until a `Recorder` takes them; None without one. The
             list is flat, because a tuple for each command would keep the garbage collector busy.
         has_run: whether a command or an alarm has run since `IdleSnapshots` last looked.
         tables: the index and table of the last comparison, by kind.
@@ -63,6 +65,7 @@ class Checksums:
         self.results: dict[str, int] = {}
         self.entry: Any = None
         self.command = ""
+        self.effect = 0
         self.outcomes: list[int] | None = None
         self.has_run = False
         self.tables: dict[int, tuple[int, bytes]] = {}
@@ -72,6 +75,18 @@ class Checksums:
         self._machine = machine
         # The arguments of a `judge` call that came before this replica's own table was complete.
         self._verdict: tuple[int, int, bool, bytes] | None = None
+
+    def record(self, result: int) -> None:
+        """Add the outcome of a call, given the checksum of its result. The alarms of an entry share it."""
+        outcomes = self.outcomes
+        assert outcomes is not None
+        entry = self.entry
+        effect = self.effect
+        self.effect = 0
+        if outcomes and outcomes[-3] == entry.index:
+            outcomes[-1] = crc32(outcomes[-1].to_bytes(8), effect) << RESULT_BITS | result
+        else:
+            outcomes += entry.index, entry.term, effect << RESULT_BITS | result
 
     def saved(self) -> list[Any]:
         """Return what a snapshot keeps. A copy of a disputed state is disputed too."""
@@ -163,6 +178,11 @@ class Checksums:
         """Log, on the leader, that members have diverged."""
         where = difference(one, other)
         logger.error("replicas of {} have diverged in {}: {}", self._machine, where, ", ".join(members))
+
+
+def differing_part(one: int, other: int) -> str:
+    """Name the part in which the checksums of two outcomes differ."""
+    return "result" if (one ^ other) % (1 << RESULT_BITS) else "effect"
 
 
 def by_field(chunks: Iterable[bytes], fields: dict[str, int]) -> Iterator[bytes]:

@@ -1,7 +1,8 @@
 """The calls whose effect a class cannot reproduce, because it lacks a part of the code in force (contract T4).
 
 If a class lacks a field that a command writes, replaying that command gives a wrong state, but may give the same
-result. The checksums of results may also have been lost. So these calls are recognized by name, from the log alone.
+result. Entries below feature level 8 have no records of their effects, and any record may have been lost. So these
+calls are recognized by name, from the log alone.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ class Gaps:
 
     Attributes:
         in_calls: the commands of which the class may reject a call that the code in force runs.
-        in_state: the methods in force that refer to a field which the class neither has nor drops.
+        in_state: the methods in force that refer to a field which the class neither has nor drops. They count only
+            below feature level 8.
     """
 
     def __init__(self, shared: Schema, shape: StateShape, own: Extraction) -> None:

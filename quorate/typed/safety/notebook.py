@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from quorate.actors.ports import Notes
 
-CODE, DIGEST, SCHEMA = b"c", b"d", b"s"
+DIGEST, SCHEMA = b"d", b"s"
 UNSAVEABLE = b"u"
-# The kind b"x" is reserved: the notes of 0.4.0 may have it.
+# The kinds b"c" and b"x" are reserved: the notes of 0.4.0 may have them.
 _OUTCOMES = b"o"
 
 OUTCOME = struct.Struct("<QQQ")  # index, term, checksum

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from quorate.raft.members.releases import RESULTS, ReleaseNote
 
-from .notebook import CODE, DIGEST, ENTRY, OUTCOME, SCHEMA
+from .notebook import DIGEST, ENTRY, OUTCOME, SCHEMA
 
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import TypedMachine
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .notebook import Notebook
     from .replay_check import ReplayCheck
 
-FLUSH_MS = 50  # until an outcome that no caller waits for is written
+FLUSH_MS = 50  # until a follower writes an outcome
 
 
 class Recorder:
@@ -48,7 +48,6 @@ class Recorder:
         self._flush_ms = None
         if self._typed.schema.generation != self._generation and self._replay.is_verified():
             self._generation = self._typed.schema.generation
-            self._notebook.put(CODE, self._release.own_code)
             self._notebook.put(SCHEMA, self._typed.saved_schema())
         unwritten = self._unwritten
         if not self._release.trust.is_certain:
@@ -95,6 +94,8 @@ class Recorder:
 
     def deadline(self, now: int) -> int | None:
         """Return when to write the outcomes."""
+        if self._unwritten and self._node.leading is not None:
+            self.flush()  # a query may show what an alarm has done
         if self._flush_ms is None and self._unwritten:
             self._flush_ms = now + FLUSH_MS
         if not self._replay.is_replaying:

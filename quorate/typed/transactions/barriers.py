@@ -15,7 +15,7 @@ from typing import Any
 from quorate.system.interposition import set_on_type
 
 from . import journal as journals
-from .journal import ABSENT, Journal
+from .journal import ABSENT, Journal, Step
 from .new_sets import sorted_if_new
 from .sets import SORTED
 
@@ -51,6 +51,17 @@ def add_barrier(cls: type, fields: dict[str, frozenset[type]], has_accessors: bo
 def _save(journal: Journal, record: Any, is_whole: bool) -> None:
     if (barrier := _barriers.get(type(record))) is not None:
         barrier.save(journal, record, is_whole)
+
+
+def earlier_values(journal: Journal, record: Any, steps: list[Step]) -> dict[str, Any]:
+    """Return the values that the fields which a call may have changed had before it, given the record's steps."""
+    fields = _barriers[type(record)]._fields
+    _, saved = journal.records.get(id(record), (None, None))
+    values = {} if saved is None else dict(zip(fields, saved, strict=True))
+    for undo, _, name, old in reversed(steps):
+        if undo in (_set, set_in_model) and name in fields:
+            values[name] = old
+    return values
 
 
 class _Barrier:

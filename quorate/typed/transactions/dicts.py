@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Iterator
-from itertools import chain
+from itertools import chain, islice
 from typing import Any, ClassVar
 
 from quorate.actors.runtime.slices import in_runs
 
 from .deferral import DELETED, Deferral, Deferring, Items, Keys, Values
-from .journal import ABSENT, Journal, current, stable
+from .journal import ABSENT, Journal, Step, current, stable
 from .journaled import Journaled, as_key, unchecked_keys
 from .new_sets import sorted_if_new
 from .sets import SORTED
@@ -89,8 +89,10 @@ class _Dict(Journaled):
         if key not in self:
             raise KeyError(key)
         journal = self._before_removal()
-        if journal is not None and self._defers(journal):
-            journal.log((_put_back, self, key, self[key]))
+        defers = journal is not None and self._defers(journal)
+        if journal is not None:
+            journal.log((_put_back, self, key, self[key]))  # also after a saved copy, for `_net_change`
+        if defers:
             self._deferral.delete(key)
             self._raw.__setitem__(self, key, DELETED)
         else:
@@ -136,6 +138,16 @@ class _Dict(Journaled):
         self._before_removal()
         self._stop_deferring()
         self._raw.clear(self)
+
+    def _net_change(self: Any, steps: list[Step]) -> list[list[Any]]:
+        """Describe the keys that these steps have touched, and the order of as many keys at the end; see `effects`."""
+        keys = {key: None for undo, _, key, _ in steps if undo is _put_back or undo is _put_first}
+        if len(keys) < len(steps):
+            keys |= {key: None for undo, _, _, held in steps if undo is _put_last for key, _ in held}
+        changes = [[key, self[key]] if key in self else [key] for key in keys]
+        if len(keys) != 1 or self._raw is not dict:
+            changes.append([list(islice(reversed(self), len(keys))), None, None])
+        return changes
 
     def _pop_first(self: Any, keys: Any) -> tuple[Any, Any]:
         for key in keys:
@@ -283,6 +295,8 @@ class JournaledOrderedDict(_Dict, OrderedDict[Any, Any]):
         if key not in self:
             raise KeyError(key)
         journal = current.get()
+        if journal is not None:
+            journal.log((_put_back, self, key, self[key]))  # for `_net_change`
         if journal is not None and last and self._defers(journal):
             assert self._deferral is not None
             self._deferral.move_to_end(key)

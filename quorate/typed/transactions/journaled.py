@@ -5,7 +5,7 @@ from __future__ import annotations
 from operator import is_
 from typing import Any, ClassVar
 
-from .journal import Journal, current
+from .journal import Journal, Step, current
 from .set_index import SetIndex, paced_if_long
 from .sets import SortedFrozenSet, SortedSet
 
@@ -88,6 +88,12 @@ class JournaledSet(Journaled, SortedSet):
         if journal is not None and self:
             journal.log((JournaledSet._refill, self, set(self), self._index))
         super().clear()
+
+    def _net_change(self, steps: list[Step]) -> list[list[Any]]:
+        """Describe the items that these steps have inserted or deleted; see `effects`."""
+        items = {item for undo, _, item, _ in steps if undo is JournaledSet._take_out}
+        items.update(*[held for undo, _, _, held in steps if undo is JournaledSet._put_back])
+        return [[item, item in self] for item in items] or [[]]
 
     def _take_out(self, item: Any, _: None) -> None:
         self.discard(item)

@@ -19,6 +19,7 @@ from ..encoding import Misfit, Unacceptable
 from ..records import Field, Tuples
 from .barriers import add_barrier
 from .dicts import end_deferral
+from .effects import Effects
 from .journal import ABSENT, Journal, Step, current, may_defer
 from .rules import Admission, RecordRule, Rules, contents_of, reached_from
 from .sequences import journal_heaps
@@ -52,12 +53,13 @@ def eagerly(run: Callable[..., T], *arguments: Any) -> T:
 class Transaction(Journal):
     """A command or an alarm that is running. Leaving the context undoes it, unless it has been committed."""
 
-    __slots__ = ("_before", "_fields", "_manager", "_token")
+    __slots__ = ("_arguments", "_before", "_fields", "_manager", "_token")
 
     def __init__(self, manager: Transactions, fields: dict[str, Any], arguments: Sequence[Any]) -> None:
         super().__init__()
         self._manager = manager
         self._fields = fields
+        self._arguments = arguments
         records = manager.specification.records
         if records and not PLAIN.issuperset(map(type, arguments)):  # now, before the call links them to the state
             self.records = {id(each): (each, None) for each in reached_from(arguments) if type(each) in records}
@@ -76,12 +78,21 @@ class Transaction(Journal):
         if self.has_seen_deleted:
             raise SawDeleted
 
-    def commit(self) -> None:
-        """Keep the changes; raise `Unsaveable` if a snapshot could not save them."""
+    def commit(self, stored: Specification | None) -> int:
+        """Keep the changes; raise `Unsaveable` if a snapshot could not save them.
+
+        Return the checksum of their effect on the fields of `stored`; 0 if that is None.
+        """
         current.reset(self._token)
         self._token = None
         if self.has_seen_deleted:
-            return
+            return 0
+        effect = 0
+        if stored is not None:
+            effects = self._manager.effects
+            if effects is None or effects.stored is not stored:
+                effects = self._manager.effects = Effects(stored)
+            effect = effects.checksum(self, self._fields, self._before, self._arguments)
         fields_fit = _are_same(self._fields, self._before) or self._has_set_only_scalars()
         if self.records or self.unchecked or not fields_fit:
             with without_pauses() if can_pause() else nullcontext():
@@ -89,6 +100,7 @@ class Transaction(Journal):
         for changed in self.deferring or ():
             end_deferral(changed)
         self.steps.clear()
+        return effect
 
     def _has_set_only_scalars(self) -> bool:
         """Whether the class of each new value in the machine's own fields shows that it fits."""
@@ -190,8 +202,8 @@ class _Untracked(nullcontext["_Untracked"]):
     def __enter__(self) -> _Untracked:
         return self
 
-    def commit(self) -> None:
-        pass
+    def commit(self, stored: Specification | None) -> int:
+        return 0
 
 
 _UNTRACKED = _Untracked()
@@ -275,6 +287,7 @@ class Transactions:
         self.are_on = True
         self.containers = Containers.MIXED
         self.lock: Any = original("_thread", "RLock")()
+        self.effects: Effects | None = None
         self.writers = 0
         self.writes = 0
         self._rules = Rules()

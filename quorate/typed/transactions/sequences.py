@@ -15,7 +15,7 @@ from typing import Any, SupportsIndex
 
 from quorate.system.interposition import intercept
 
-from .journal import Journal, current
+from .journal import Journal, Step, current
 from .journaled import Journaled
 
 MAX_SHIFTED = 256
@@ -139,6 +139,22 @@ class _Sequence(Journaled):
         self._rearranging()
         self._base.reverse(self)
 
+    def _net_change(self: Any, steps: list[Step]) -> list[list[Any]]:
+        """Describe the items that these steps have written, with their positions, or removed; see `effects`."""
+        if all(step[0] is _truncate for step in steps):
+            return [self._slice(steps[0][2], len(self))]
+        written = Positions()
+        changes = []
+        for start, stop, count, length, removed in reversed(list(_replacements(steps, len(self)))):
+            written.follow(start, stop, count, length)
+            written.mark(start, count)
+            if not count and removed:
+                changes.append([removed[0], removed[-1], None])
+        positions = written.within(len(self))
+        if positions is None:
+            return [list(self)]
+        return changes + [[at, self[at]] for at in positions]
+
     def _position(self: Any, index: Any) -> int | None:
         """Return the position that an index means; None if it is out of range."""
         at, length = as_index(index), len(self)
@@ -165,6 +181,20 @@ class _Sequence(Journaled):
         journal.log((_put_back, self, (0, 0), list(self)))
         if id(self) in journal.unchecked:
             _positions(journal, self).mark_all()
+
+
+def _replacements(steps: list[Step], length: int) -> Iterator[tuple[int, int, int, int, list[Any]]]:
+    """Yield the arguments of `Positions.follow` for each step, and the items that it has replaced; latest first."""
+    for undo, _, where, old in reversed(steps):
+        if undo is _put_back:
+            (start, tail), removed = where, old
+        elif undo is _truncate:
+            start, tail, removed = where, 0, []
+        else:
+            start, tail, removed = where, length - where - 1, [old]
+        count = length - start - tail
+        length = start + len(removed) + tail
+        yield start, start + len(removed), count, length, removed
 
 
 def _truncate(changed: Any, length: int, _: None) -> None:
@@ -259,6 +289,8 @@ class JournaledDeque(_Sequence, deque[Any]):  # type: ignore[misc]
             self.extend([self.popleft() for _ in range(len(self) - count)])
 
     def _slice(self, start: int, stop: int) -> list[Any]:
+        if stop == len(self):
+            return list(islice(reversed(self), stop - start))[::-1]
         return [self[at] for at in range(start, stop)] if stop - start <= 1 else list(islice(self, start, stop))
 
 

@@ -15,6 +15,7 @@ from quorate.raft.messages import TimeoutNow
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.cluster_setting import MODEL
 from quorate.transport_sim.world.network import NetworkConditions
+from quorate.typed.releases.entries import Seal, backwards
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED
 from tests.deploys.drills.drill import Drill, status_of
 
@@ -280,7 +281,9 @@ class Windows(TimedDrills):
         with self._losing(StateChunk, holder):
             self._call("tip")
             self._within(SOON, "noticing a wrong state", lambda: heir.host.replay.is_replacing)
+            self._within(SOON, "a seal", lambda: isinstance(next(backwards(heir.host.node.log))[1], Seal))
             self._depose(holder, heir)
+        heir.host.notes.replace(b"")  # as a power failure may
         self._start(heir, release)
         self._await_refusal(heir, "changes the field trail")
         self._deploy(holder, self._current)

@@ -1,0 +1,217 @@
+"""The checksum of a call's *effect*: what it has changed in the state, as its journal shows (contract T5).
+
+The same code must arrive at the same checksum from the same state, in any process and after a restore. So it covers
+only the net change, takes the changed objects in no order, and names fields as they are stored. It leaves out the
+fields that are not in force, since the switch resets them.
+
+The state has no paths from an object back to its field, and a search would cost a pass over it. So an object is named
+by its path only if the fields and the call's arguments lead to it. A record that lies elsewhere is known by its fields.
+"""
+
+from __future__ import annotations
+
+from binascii import crc32
+from collections import deque
+from collections.abc import Iterator, Sequence
+from datetime import date, datetime
+from enum import Enum, Flag
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+import msgpack
+
+from ..containers import PLAIN, OneOf
+from ..encoding import VALUE_2
+from ..kinds import reachable
+from ..records import Record
+from ..scalars import as_base
+from .barriers import earlier_values, getter
+from .journal import ABSENT, Journal, Step
+from .journaled import Journaled
+from .sets import SORTED
+
+if TYPE_CHECKING:
+    from ..specification import Specification
+
+MAX_REREAD = 16  # items; a longer container that the call has only moved counts by its length
+MAX_TEXT = 64  # characters or bytes; a longer field that the call has not written does too
+MAX_PATH = 3  # steps from a field
+
+_KEYS = (str, int, bytes, UUID, Enum, date)
+_CONTAINERS = (dict, list, deque, set, frozenset, tuple)
+
+Path = tuple[Any, ...] | None  # None is below a field that is not in force
+
+
+class _Layout:
+    """The fields in force of a record class, by their stored names. Those that the class lacks have their blanks.
+
+    Args:
+        is_alternative: whether the class is in a union. Only then is its name stored, and so cannot be changed.
+    """
+
+    def __init__(self, kind: Record, is_alternative: bool) -> None:
+        fields = sorted(kind.fields, key=lambda field: field.name)
+        names = sorted([field.name for field in fields] + [blank.name for blank in kind.blanks])
+        parameters = getattr(kind.classes[0], "__dataclass_params__", None)
+        self.text = kind.text if is_alternative else ""
+        self.names = {field.attribute: field.name for field in fields}
+        self.is_recursive = kind.is_recursive
+        self.is_frozen = not kind.is_mutable or getattr(parameters, "frozen", False)
+        self._values = getter(list(self.names))
+        self._blanks = sorted((names.index(blank.name), blank.plain) for blank in kind.blanks)
+
+    def described(self, record: Any) -> list[Any]:
+        """Return the values of a record's fields, and the name of its class."""
+        values = [*self._values(record), self.text]
+        for at, plain in self._blanks:
+            values.insert(at, plain)
+        return values
+
+
+class Effects:
+    """Computes the checksums for one replica.
+
+    Args:
+        stored: the replica's class, restricted to the fields in force.
+    """
+
+    def __init__(self, stored: Specification) -> None:
+        self.stored = stored
+        self._names = {field.attribute: name for name, field in sorted(stored.fields.items())}
+        self._pending = sorted(stored.machine._typed.attributes.keys() - self._names.keys())
+        kinds = reachable(field.kind for field in stored.fields.values())
+        alternatives = [each for kind in kinds if isinstance(kind, OneOf) for each in kind.inner]
+        self._layouts = {cls: _Layout(kind, kind in alternatives) for cls, kind in stored.records.items()}
+        self._pack = msgpack.Packer(default=self._plain, strict_types=True, unicode_errors="surrogatepass").pack
+        self._journal: Journal | None = None
+        self._linked: list[Any] = []  # the new recursive records that the call has stored
+
+    def checksum(
+        self, journal: Journal, fields: dict[str, Any], before: dict[str, Any], arguments: Sequence[Any]
+    ) -> int:
+        """Return the checksum of a call that is about to commit, given the machine's fields now and before it."""
+        self._journal = journal
+        try:
+            pieces = self._assigned(self._names, fields, before, b"")
+            pieces += self._changed(journal, fields, arguments)
+            if self._linked:
+                pieces += self._stored_links()
+        except Exception:  # such as a list that holds itself; the commit then fails too
+            return 0
+        finally:
+            self._journal = None
+            self._linked.clear()
+        pieces.sort()
+        return crc32(b"".join(pieces))
+
+    def _assigned(self, names: dict[str, str], now: dict[str, Any], before: dict[str, Any], head: bytes) -> list[bytes]:
+        """Describe the fields that have another value. Replicas may differ in which equal values are identical."""
+        pack = self._pack
+        pieces = []
+        for attribute, old in before.items():
+            value = now[attribute]
+            if value is not old and attribute in names:
+                packed = pack(value)
+                if old is ABSENT or self._has_identity(old) or packed != pack(old):
+                    pieces.append(head + pack(names[attribute]) + packed)
+        return pieces
+
+    def _has_identity(self, value: Any) -> bool:
+        layout = self._layouts.get(type(value))
+        return isinstance(value, Journaled) if layout is None else not layout.is_frozen
+
+    def _changed(self, journal: Journal, fields: dict[str, Any], arguments: Sequence[Any]) -> list[bytes]:
+        """Describe the containers, records and alarms that the call has changed in place."""
+        by_object: dict[int, list[Step]] = {}
+        steps = iter(journal.steps)
+        for step in zip(steps, steps, steps, steps, strict=True):
+            cls = type(step[1])
+            if cls in self._layouts or hasattr(cls, "_net_change"):
+                by_object.setdefault(id(step[1]), []).append(step)
+        pieces: list[bytes] = []
+        if not by_object:
+            return pieces
+        paths = self._paths(fields, arguments, by_object)
+        pack = self._pack
+        for key, own in by_object.items():
+            changed = own[0][1]
+            path = paths.get(key, ())
+            if layout := self._layouts.get(type(changed)):
+                before = earlier_values(journal, changed, own)
+                now = {attribute: getattr(changed, attribute) for attribute in before}
+                pieces += self._assigned(layout.names, now, before, pack(list(path or self._outline(changed))))
+            elif path is not None:
+                head = pack([*path, len(changed)])
+                pieces += [head + pack(each) for each in changed._net_change(own)]
+        return pieces
+
+    def _paths(self, fields: dict[str, Any], arguments: Sequence[Any], wanted: dict[int, Any]) -> dict[int, Path]:
+        """Return the shortest paths of the objects to which the fields and the arguments lead, by id."""
+        level: list[tuple[Path, Any]] = [((name,), fields[attribute]) for attribute, name in self._names.items()]
+        level += [(None, fields[attribute]) for attribute in self._pending]
+        paths: dict[int, Path] = {}
+        for _ in range(MAX_PATH):
+            for path, value in level:
+                if id(value) in wanted:
+                    paths.setdefault(id(value), path)
+            if len(paths) == len(wanted):
+                break
+            level = self._below(level, [each for each in arguments if isinstance(each, _KEYS)])
+        return paths
+
+    def _below(self, level: list[tuple[Path, Any]], keys: list[Any]) -> list[tuple[Path, Any]]:
+        below = []
+        for path, value in level:
+            if isinstance(value, dict):
+                for key in keys:
+                    if type(item := dict.get(value, key)) not in PLAIN:
+                        below.append((path and (*path, key), item))
+            elif layout := self._layouts.get(type(value)):
+                below += [(path and (*path, name), getattr(value, each)) for each, name in layout.names.items()]
+        return below
+
+    def _stored_links(self) -> Iterator[bytes]:
+        """Describe each of `_linked` by itself, since a chain of them may be too deep for recursion."""
+        seen = set()
+        while self._linked:
+            record = self._linked.pop()
+            if id(record) not in seen:
+                seen.add(id(record))
+                yield self._pack(self._layouts[type(record)].described(record))
+
+    def _outline(self, record: Any) -> list[Any]:
+        """Return what tells a record from others, at a cost that does not grow with what it holds."""
+        return list(map(self._brief, self._layouts[type(record)].described(record)))
+
+    def _brief(self, value: Any) -> Any:
+        if type(value) in self._layouts:
+            return None
+        is_long = isinstance(value, _CONTAINERS) or (isinstance(value, (str, bytes)) and len(value) > MAX_TEXT)
+        return len(value) if is_long else value
+
+    def _plain(self, value: Any) -> Any:
+        """Return a value in terms of msgpack's own types. A subclass counts as what a restore makes of it."""
+        cls = type(value)
+        if cls is tuple:
+            return list(value)
+        if layout := self._layouts.get(cls):
+            return self._link(value, layout) if layout.is_recursive else layout.described(value)
+        if isinstance(value, _CONTAINERS):
+            if isinstance(value, Journaled) and len(value) > MAX_REREAD:
+                return [cls.__name__, len(value)]
+            return dict(value.items()) if isinstance(value, dict) else list(SORTED.get(cls, iter)(value))
+        if isinstance(value, int) and value.bit_length() > 63:
+            return hex(value)
+        if (base := as_base(value, VALUE_2)) is not value:
+            return base
+        if isinstance(value, Enum):
+            return value.value if isinstance(value, Flag) else value.name
+        return datetime.isoformat(value) if isinstance(value, datetime) else str(value)
+
+    def _link(self, record: Any, layout: _Layout) -> list[Any]:
+        """Following the links of an old record might visit the whole state. The barriers miss a new frozen one."""
+        assert self._journal is not None
+        if layout.is_frozen or self._journal.records.get(id(record), (None, ()))[1] is None:
+            self._linked.append(record)
+        return self._outline(record)
