@@ -19,7 +19,7 @@ from .runs import drained, paced
 from .safety.in_force import SchemaInForce
 from .scalars import Choice
 from .specification import Specification
-from .transactions.journal import Step, current, stable
+from .transactions.journal import Changing, Step, current, stable
 
 TYPED = "()"  # ends the method's name in an alarm whose one argument holds all arguments, encoded by their annotations
 
@@ -170,7 +170,7 @@ def _duplicate(alarm: Alarm, number: int) -> Alarm:
 _Timer = tuple[int, int, Alarm]  # with its due time and its sequence number
 
 
-class Alarms:
+class Alarms(Changing):
     """A machine's pending alarms (timers in log time).
 
     When a release removes a record's field, alarms that differed only in that field become equal. They all still fire,
@@ -223,7 +223,7 @@ class Alarms:
             journal.log((Alarms._put, self, alarm, self._set.get(alarm)))
 
     def _net_change(self, steps: list[Step]) -> list[list[Any]]:
-        """Describe the alarms that these steps have set or cancelled; see `transactions.effects`."""
+        """Describe the alarms that these steps have set or cancelled."""
         timers = {alarm: self._set.get(alarm) for _, _, alarm, _ in steps}
         return [
             [method, [each.key if type(each) is Packed else each for each in args], timer and timer[0]]

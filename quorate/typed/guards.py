@@ -16,6 +16,7 @@ from quorate.raft.driver.ports import MachineWrapper
 from quorate.raft.errors import ReadFailed
 from quorate.raft.features import RELEASE_LEVEL, SCHEMA_LEVEL
 from quorate.raft.machines.session_commands import set_schema
+from quorate.raft.members.releases import SWITCH_PENDING
 
 from .releases.evidence import Evidence
 from .releases.healing import Healing
@@ -40,6 +41,8 @@ if TYPE_CHECKING:
     from quorate.raft.members.state_transfer import StateFetch
     from quorate.raft.node import Node
     from quorate.raft.snapshot import Snapshot
+
+_FIRST_SWITCH = "the first one waits until the replicas that are up have the same class; finish the deploy"
 
 
 class CheckedMachine(MachineWrapper):
@@ -281,7 +284,12 @@ class Guards(CheckedMachine):
     @property
     def obstacle(self) -> str:
         """What keeps this member from catching up: a refusal, or else a pending switch; or ""."""
-        return self.refusal or self.rollout.pending_switch
+        return self.refusal or self.pending_switch
+
+    @property
+    def pending_switch(self) -> str:
+        """What to tell the callers that a switch keeps waiting, or "" if there is no such switch."""
+        return f"{SWITCH_PENDING}: {_FIRST_SWITCH}" if self.awaits_first_switch else self.rollout.pending_switch
 
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""

@@ -427,12 +427,12 @@ class TypedActor(SharingActor, Gate):
         """Tell the clients of the held requests why they wait, if a switch is slow or refused. They then try again."""
         if self._held_ms is None:
             self._held_ms = now
-        rollout = self._rollout
-        is_due = rollout.refusal or now - self._held_ms >= self.node.config.election_timeout_ms
-        if not (is_due and rollout.pending_switch):
+        guards = self._machine
+        is_due = self._rollout.refusal or now - self._held_ms >= self.node.config.election_timeout_ms
+        if not (is_due and guards.pending_switch):
             return
         # Clients of every version retry this kind of refusal.
-        refusal = TransferInProgress.received(rollout.pending_switch, {"target": self.node.id})
+        refusal = TransferInProgress.received(guards.pending_switch, {"target": self.node.id})
         held = self._held
         self._held = []
         self._held_ms = self._backlog.held_index = None

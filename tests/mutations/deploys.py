@@ -5,6 +5,7 @@ from __future__ import annotations
 from .mutation import STORIES, Mutation, in_core
 
 _REPLAYS = "tests/deploys/test_replays.py"
+_VETOES = "tests/typed/test_vetoes.py"
 _HEALING = "tests/typed/test_healing.py"
 
 
@@ -77,22 +78,36 @@ DEPLOYS = (
         "",
     ),
     _in_replay(
-        "replay may contradict its notes if the fingerprint is unchanged",
-        "        if not self.accepts_results:\n",
-        "        if not self.accepts_results and self._has_code_changed:\n",
+        "holder's replay may change an effect",
+        "if noted >> RESULT_BITS != replayed >> RESULT_BITS:",
+        "if False:",
         _REPLAYS,
     ),
     _in_replay(
-        "replay excuses a result although the command has stored it",
-        "if second is not None and second.has_run:",
-        "if second is not None and not second.has_run:",
+        "other code may change a result if the effect is the same",
+        " or not self._release.trust.is_authoritative:",
+        ":",
         _REPLAYS,
     ),
-    _in_replay(
-        "replay excuses a result although the code has changed",
-        "        if self._has_code_changed:\n",
-        "        if False:\n",
-        _REPLAYS,
+    Mutation(
+        "record of an entry has no effect",
+        (("quorate/typed/safety/checksums.py", "effect = self.effect\n", "effect = 0\n"),),
+        "tests/deploys/test_releases.py",
+    ),
+    Mutation(
+        "command runs before the first switch",
+        (("raft/driver/server.py", "bool(self._machine.awaits_first_switch) or ", ""),),
+        _VETOES,
+    ),
+    Mutation(
+        "contradiction speaks only against the replica's own code",
+        (("quorate/typed/releases/switching.py", " or id in self.reports)", ")"),),
+        _VETOES,
+    ),
+    Mutation(
+        "holder whose replay differs takes the state of a minority",
+        (("quorate/typed/releases/switching.py", "if veto := self._veto():", 'if veto := "":'),),
+        _VETOES,
     ),
     _in_replay(
         "replay that is refused notes its own results",

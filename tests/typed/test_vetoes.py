@@ -56,6 +56,22 @@ def test_first_command_follows_the_first_switch(absent):
         cluster.abandon()
 
 
+def test_first_command_waits_until_the_replicas_have_one_class_and_says_so():
+    releases = Releases(compiled(SHOP))
+    releases.classes["n3"] = compiled(WITH_INDEX)
+    with Scenario(3, machine=releases) as cluster:
+        shop = Shop(cluster, releases)
+        cluster.elect("n1")
+        outcome = cluster.propose(payload=shop.machine("n1")._typed.calls["pay"].encode((100,), {}))
+
+        cluster.expect_settled(outcome)
+
+        assert "have the same class; finish the deploy" in str(outcome.error)
+        shop.deploy(WITH_INDEX, "n1", "n2")
+        assert shop.call("pay", 100) == 90
+        cluster.abandon()
+
+
 def test_effect_of_a_command_without_a_result_is_checked(shop):
     shop.call("tip", 100)
 
@@ -107,8 +123,11 @@ def test_one_member_with_records_vetoes_those_that_have_none(shop, own):
     shop.start(own, "n1")
     shop.start(DEARER, "n2", "n3")
 
-    shop.cluster.run_until(lambda: REFUSED in shop.why_not_ready("n2") or not shop.why_not_ready("n2"))
-    shop.deploy(REFACTORED, *ALL)
+    if own is REFACTORED:
+        shop.wait_ready(*ALL)  # its own replay is adopted
+    else:
+        expect_refusal(shop, REFUSED, *ALL)
+        shop.deploy(REFACTORED, *ALL)
     assert shop.query("n2", "revenue") == 90
 
 

@@ -140,7 +140,7 @@ class _Dict(Journaled):
         self._raw.clear(self)
 
     def _net_change(self: Any, steps: list[Step]) -> list[list[Any]]:
-        """Describe the keys that these steps have touched, and the order of as many keys at the end; see `effects`."""
+        """Describe the keys that these steps have touched, and the order of as many keys at the end."""
         keys = {key: None for undo, _, key, _ in steps if undo is _put_back or undo is _put_first}
         if len(keys) < len(steps):
             keys |= {key: None for undo, _, _, held in steps if undo is _put_last for key, _ in held}

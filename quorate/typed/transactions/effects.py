@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from binascii import crc32
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, datetime
 from enum import Enum, Flag
 from typing import TYPE_CHECKING, Any
@@ -26,7 +26,7 @@ from ..kinds import reachable
 from ..records import Record
 from ..scalars import as_base
 from .barriers import earlier_values, getter
-from .journal import ABSENT, Journal, Step
+from .journal import ABSENT, Changing, Journal, Step
 from .journaled import Journaled
 from .sets import SORTED
 
@@ -79,7 +79,8 @@ class Effects:
     def __init__(self, stored: Specification) -> None:
         self.stored = stored
         self._names = {field.attribute: name for name, field in sorted(stored.fields.items())}
-        self._pending = sorted(stored.machine._typed.attributes.keys() - self._names.keys())
+        self._roots: dict[str, Path] = {attribute: (name,) for attribute, name in self._names.items()}
+        self._roots |= dict.fromkeys(sorted(stored.machine._typed.attributes.keys() - self._names.keys()))
         kinds = reachable(field.kind for field in stored.fields.values())
         alternatives = [each for kind in kinds if isinstance(kind, OneOf) for each in kind.inner]
         self._layouts = {cls: _Layout(kind, kind in alternatives) for cls, kind in stored.records.items()}
@@ -113,7 +114,7 @@ class Effects:
             value = now[attribute]
             if value is not old and attribute in names:
                 packed = pack(value)
-                if old is ABSENT or self._has_identity(old) or packed != pack(old):
+                if old is ABSENT or (type(old) not in PLAIN and self._has_identity(old)) or packed != pack(old):
                     pieces.append(head + pack(names[attribute]) + packed)
         return pieces
 
@@ -124,52 +125,52 @@ class Effects:
     def _changed(self, journal: Journal, fields: dict[str, Any], arguments: Sequence[Any]) -> list[bytes]:
         """Describe the containers, records and alarms that the call has changed in place."""
         by_object: dict[int, list[Step]] = {}
-        steps = iter(journal.steps)
-        for step in zip(steps, steps, steps, steps, strict=True):
-            cls = type(step[1])
-            if cls in self._layouts or hasattr(cls, "_net_change"):
-                by_object.setdefault(id(step[1]), []).append(step)
+        steps = journal.steps
+        for at in range(4, len(steps), 4):  # the first step restores the fields
+            changed = steps[at + 1]
+            if type(changed) in self._layouts or isinstance(changed, Changing):
+                by_object.setdefault(id(changed), []).append((steps[at], changed, steps[at + 2], steps[at + 3]))
         pieces: list[bytes] = []
-        if not by_object:
-            return pieces
-        paths = self._paths(fields, arguments, by_object)
         pack = self._pack
+        paths = self._paths(fields, arguments, by_object) if by_object else {}
         for key, own in by_object.items():
             changed = own[0][1]
             path = paths.get(key, ())
             if layout := self._layouts.get(type(changed)):
                 before = earlier_values(journal, changed, own)
                 now = {attribute: getattr(changed, attribute) for attribute in before}
-                pieces += self._assigned(layout.names, now, before, pack(list(path or self._outline(changed))))
+                pieces += self._assigned(layout.names, now, before, pack([*(path or self._outline(changed))]))
             elif path is not None:
                 head = pack([*path, len(changed)])
-                pieces += [head + pack(each) for each in changed._net_change(own)]
+                for change in changed._net_change(own):
+                    pieces.append(head + pack(change))
         return pieces
 
     def _paths(self, fields: dict[str, Any], arguments: Sequence[Any], wanted: dict[int, Any]) -> dict[int, Path]:
-        """Return the shortest paths of the objects to which the fields and the arguments lead, by id."""
-        level: list[tuple[Path, Any]] = [((name,), fields[attribute]) for attribute, name in self._names.items()]
-        level += [(None, fields[attribute]) for attribute in self._pending]
+        """Return the shortest paths of the wanted objects to which the fields and the arguments lead, by id."""
         paths: dict[int, Path] = {}
+        level: Iterable[tuple[Path, Any]] = zip(self._roots.values(), map(fields.get, self._roots), strict=False)
         for _ in range(MAX_PATH):
+            below = []
             for path, value in level:
-                if id(value) in wanted:
-                    paths.setdefault(id(value), path)
-            if len(paths) == len(wanted):
-                break
-            level = self._below(level, [each for each in arguments if isinstance(each, _KEYS)])
+                if id(value) in wanted and id(value) not in paths:
+                    paths[id(value)] = path
+                    if len(paths) == len(wanted):
+                        return paths
+                if type(value) not in PLAIN:
+                    below.append((path, value))
+            level = self._below(below, arguments)
         return paths
 
-    def _below(self, level: list[tuple[Path, Any]], keys: list[Any]) -> list[tuple[Path, Any]]:
-        below = []
+    def _below(self, level: list[tuple[Path, Any]], arguments: Sequence[Any]) -> Iterator[tuple[Path, Any]]:
         for path, value in level:
             if isinstance(value, dict):
-                for key in keys:
-                    if type(item := dict.get(value, key)) not in PLAIN:
-                        below.append((path and (*path, key), item))
+                for key in arguments:
+                    if isinstance(key, _KEYS) and type(item := dict.get(value, key)) not in PLAIN:
+                        yield path and (*path, key), item
             elif layout := self._layouts.get(type(value)):
-                below += [(path and (*path, name), getattr(value, each)) for each, name in layout.names.items()]
-        return below
+                for attribute, name in layout.names.items():
+                    yield path and (*path, name), getattr(value, attribute)
 
     def _stored_links(self) -> Iterator[bytes]:
         """Describe each of `_linked` by itself, since a chain of them may be too deep for recursion."""

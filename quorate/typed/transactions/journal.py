@@ -21,6 +21,16 @@ ABSENT: Any = object()
 _FEW_ITEMS = 256
 
 
+class Changing:
+    """An object that logs its own steps, and can say what they amount to."""
+
+    __slots__ = ()
+
+    def _net_change(self, steps: list[Step]) -> list[list[Any]]:
+        """Describe the changes that these steps would undo, in pieces whose order does not matter; see `effects`."""
+        raise NotImplementedError
+
+
 class Journal:
     """What a call has changed.
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from operator import is_
 from typing import Any, ClassVar
 
-from .journal import Journal, Step, current
+from .journal import Changing, Journal, Step, current
 from .set_index import SetIndex, paced_if_long
 from .sets import SortedFrozenSet, SortedSet
 
 
-class Journaled:
+class Journaled(Changing):
     """A subclass of a standard container whose changes are logged. It holds its items as usual, so reads run in C.
 
     Only the state has instances. Copies, pickles and `type(x)(...)` give the standard class.
@@ -90,7 +90,7 @@ class JournaledSet(Journaled, SortedSet):
         super().clear()
 
     def _net_change(self, steps: list[Step]) -> list[list[Any]]:
-        """Describe the items that these steps have inserted or deleted; see `effects`."""
+        """Describe the items that these steps have inserted or deleted."""
         items = {item for undo, _, item, _ in steps if undo is JournaledSet._take_out}
         items.update(*[held for undo, _, _, held in steps if undo is JournaledSet._put_back])
         return [[item, item in self] for item in items] or [[]]

@@ -140,8 +140,8 @@ class _Sequence(Journaled):
         self._base.reverse(self)
 
     def _net_change(self: Any, steps: list[Step]) -> list[list[Any]]:
-        """Describe the items that these steps have written, with their positions, or removed; see `effects`."""
-        if all(step[0] is _truncate for step in steps):
+        """Describe the items that these steps have written, with their positions, or removed."""
+        if {step[0] for step in steps} == {_truncate}:
             return [self._slice(steps[0][2], len(self))]
         written = Positions()
         changes = []
