@@ -289,7 +289,11 @@ class Guards(CheckedMachine):
     @property
     def pending_switch(self) -> str:
         """What to tell the callers that a switch keeps waiting, or "" if there is no such switch."""
-        return f"{SWITCH_PENDING}: {_FIRST_SWITCH}" if self.awaits_first_switch else self.rollout.pending_switch
+        schema = self.typed.schema
+        is_mixed = schema.schema is None and schema.generation > 0  # the log has only `AMEND` entries
+        if is_mixed and self.awaits_first_switch:
+            return f"{SWITCH_PENDING}: {_FIRST_SWITCH}"
+        return self.rollout.pending_switch
 
     def release_status(self) -> dict[str, Any] | None:
         """Return what `NodeView.release` shows."""

@@ -24,7 +24,7 @@ def _in_audit(name: str, before: str, after: str) -> Mutation:
 DEPLOYS = (
     Mutation(
         "leader keeps a waiting caller uninformed",
-        (("raft/driver/server.py", "is_due = rollout.refusal or now", "is_due = rollout.refusal and now"),),
+        (("raft/driver/server.py", "rollout.refusal or now", "rollout.refusal and now"),),
         "tests/deploys/test_waiting_callers.py",
     ),
     Mutation(
