@@ -9,20 +9,31 @@ import sys
 import threading
 import time
 import zlib
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
+from typing import TYPE_CHECKING
 
 from quorate import Machine, Member, QuorateError, command, query
 
-FEE = int(os.environ.get("FEE", "0"))  # the constant that each release changes
+# Each release raises one of these three.
+LIMIT = 1000 + int(os.environ.get("SHOP_LIMIT", "0"))  # no payment reaches it
+FEE = int(os.environ.get("SHOP_FEE", "0"))
+NOTES = int(os.environ.get("SHOP_FIELD", "0"))  # the number of further fields in an account
+
 RECORDS_PER_COMMAND = 1000
 THINK_S = 0.005
 READY_S = 120
 
 
-@dataclass
-class Account:
-    owner: str
-    cents: int
+if TYPE_CHECKING:
+
+    @dataclass
+    class Account:
+        owner: str
+        cents: int
+
+else:
+    notes = [(f"note_{number}", str, "") for number in range(NOTES)]
+    Account = make_dataclass("Account", [("owner", str), ("cents", int), *notes], namespace={"__module__": __name__})
 
 
 class Shop(Machine):
@@ -37,7 +48,7 @@ class Shop(Machine):
 
     @command
     def pay(self, cents: int) -> int:
-        self.accounts[self.payments % len(self.accounts)].cents += cents - FEE
+        self.accounts[self.payments % len(self.accounts)].cents += min(cents, LIMIT) - FEE
         self.payments += 1
         self.fees += FEE
         return FEE
@@ -78,6 +89,10 @@ class Service:
         self._is_draining.set()
         self._caller.join()
         return self._payments, self._failures, self._slowest_s
+
+    def switches(self) -> object:
+        node = self._member.status()[0].node
+        return node and node["release"]["switches"]
 
     def summary(self) -> object:
         self._member.calls.open(0, 0)  # after a write, a local read is up to date

@@ -1,4 +1,4 @@
-"""Measures rolling deploys that change what a command does, on three processes under load.
+"""Measures rolling deploys of edited code, on three processes under load.
 
 python -m bench.deploys --help
 """
@@ -25,23 +25,28 @@ from .probe import load_average
 
 CHECKOUT = Path(__file__).resolve().parents[1]
 NAMES = ("n1", "n2", "n3")
+EDITS = ("limit", "fee", "field")
 
 
 class Fleet:
     """Three processes that run `bench/deployed.py`, and what the drained ones have reported.
 
+    Args:
+        edit: what each release changes; one of `EDITS`.
+
     Attributes:
         payments: when each write was acknowledged, by the host's clock, and the fee that it returned.
     """
 
-    def __init__(self, stack: ExitStack) -> None:
+    def __init__(self, stack: ExitStack, edit: str) -> None:
         self.payments: list[tuple[float, int]] = []
         self.failures: list[str] = []
         self.slowest_s = 0.0
         self._stack = stack
+        self._edit = edit
         self._folder = stack.enter_context(home())
         self._peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3), strict=True))
-        self._processes = {name: self._start(name, fee=0) for name in NAMES}
+        self._processes = {name: self._start(name, release=0) for name in NAMES}
 
     def ask(self, name: str, request: str) -> Any:
         process = self._processes[name]
@@ -52,15 +57,17 @@ class Fleet:
             raise click.ClickException(f"{name} has failed")
         return json.loads(answer)
 
-    def deploy(self, fee: int) -> None:
+    def deploy(self, release: int) -> None:
         """Replace each process once the one before is ready."""
         for name in NAMES:
             self.drain(name)
             self._processes[name].communicate()  # at the end of its input, it closes its member
-            self._processes[name] = self._start(name, fee)
+            self._processes[name] = self._start(name, release)
             charged = self.ask(name, "serve")
-        if charged != fee:
-            raise click.ClickException(f"release {fee} is ready everywhere, but release {charged} answers")
+        if self._edit == "fee" and charged != release:
+            raise click.ClickException(f"release {release} is ready everywhere, but release {charged} answers")
+        if (switches := self.ask(NAMES[-1], "switches")) != release:
+            raise click.ClickException(f"{release} deploys have caused {switches} switches")
 
     def drain(self, name: str) -> None:
         payments, failures, slowest_s = self.ask(name, "drain")
@@ -73,25 +80,25 @@ class Fleet:
         times_s = sorted(at_s for at_s, _ in self.payments)
         return max(after - before for before, after in pairwise(times_s) if began_s < after <= ended_s)
 
-    def _start(self, name: str, fee: int) -> subprocess.Popen[bytes]:
+    def _start(self, name: str, release: int) -> subprocess.Popen[bytes]:
         program = CHECKOUT / "bench" / "deployed.py"
         command = [sys.executable, "-P", str(program), name, self._peers, str(self._folder / name)]
-        environment = os.environ | {"PYTHONPATH": str(CHECKOUT), "FEE": str(fee)}
+        environment = os.environ | {"PYTHONPATH": str(CHECKOUT), f"SHOP_{self._edit.upper()}": str(release)}
         process = subprocess.Popen(command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
         return process
 
 
-def measure(deploys: int, records: int) -> dict[str, Any]:
+def measure(deploys: int, records: int, edit: str) -> dict[str, Any]:
     with ExitStack() as stack:
-        fleet = Fleet(stack)
+        fleet = Fleet(stack, edit)
         fleet.ask(NAMES[0], f"fill {records}")
         for name in NAMES:
             fleet.ask(name, "serve")
         times_s = [time.monotonic()]
-        for fee in range(1, deploys + 1):
-            fleet.deploy(fee)
+        for release in range(1, deploys + 1):
+            fleet.deploy(release)
             times_s.append(time.monotonic())
         for name in NAMES:
             fleet.drain(name)
@@ -115,15 +122,19 @@ def measure(deploys: int, records: int) -> dict[str, Any]:
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("deploys", type=click.IntRange(min=1), default=20)
 @click.option("--records", type=click.IntRange(min=1), default=10_000, show_default=True, help="The size of the state.")
+@click.option("--edit", type=click.Choice(EDITS), default="fee", show_default=True, help="What each release changes.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 @signals_as_exceptions()
-def main(deploys: int, records: int, as_json: bool) -> None:
-    """Roll out DEPLOYS releases (default: 20), each with a changed constant, to three members with default settings.
+def main(deploys: int, records: int, edit: str, as_json: bool) -> None:
+    """Roll out DEPLOYS releases (default: 20) to three members with default settings.
+
+    Each release raises a limit, which changes no result; or raises a fee, which changes every result; or adds a field
+    to the records.
 
     A deploy's pause is its longest time without an acknowledged write, so it covers the switch and the restarts.
     Exits with 1 if a request has failed, or the replicas differ from each other or from the results.
     """
-    figures = measure(deploys, records)
+    figures = measure(deploys, records, edit)
     click.echo(json.dumps(figures) if as_json else "\n".join(f"{name:23}{value}" for name, value in figures.items()))
     if figures["failed_requests"] or not (figures["replicas_are_equal"] and figures["state_matches_results"]):
         sys.exit(1)
