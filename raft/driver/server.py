@@ -442,6 +442,8 @@ class TypedActor(SharingActor, Gate):
     def _measure(self, now: int) -> None:
         if self._machine.replay.is_replaying or self.last_snapshot.is_stopping:
             self.meter.due_ms = now + self.node.config.heartbeat_interval_ms
+        elif self._rollout.is_working:  # a count would prolong the switch, or the change of leader that ends it
+            self.meter.due_ms = now + self.node.config.election_timeout_ms
         elif not self.work.is_busy:
             self.meter.settle(self.node.pass_time(now))
 

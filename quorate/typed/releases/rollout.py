@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from .healing import Healing
 
 MIXED_WARNING_MS = 15 * 60_000
-LARGE_BYTES = 8 << 20  # of a snapshot; a pass over a smaller state delays little
+LARGE_BYTES = 1 << 20  # of a snapshot, about 50,000 small records; a pass over a smaller state delays little
 FETCH_PAUSE = 10  # between two transfers that are not urgent, in multiples of the time that the last one took
 MAX_LOG_GROWTH = 4  # in snapshot thresholds; a provisional replica cannot take a snapshot, so it then fetches one
 
