@@ -11,9 +11,17 @@ from tests.docs.pages import CHECKOUT
 pytestmark = [pytest.mark.system, pytest.mark.contract("T5")]
 
 
-@pytest.mark.parametrize(("deploys", "records"), [(2, 100), pytest.param(20, 10_000, marks=pytest.mark.extended)])
-def test_no_request_fails_and_the_replicas_stay_equal(deploys, records):
-    command = [sys.executable, "-m", "bench.deploys", str(deploys), "--records", str(records), "--json"]
+@pytest.mark.parametrize(
+    ("edit", "deploys", "records"),
+    [
+        ("fee", 2, 100),
+        pytest.param("fee", 20, 10_000, marks=pytest.mark.extended),
+        pytest.param("limit", 1, 10_000, marks=pytest.mark.extended),
+        pytest.param("field", 1, 10_000, marks=pytest.mark.extended),
+    ],
+)
+def test_no_request_fails_and_the_replicas_stay_equal(edit, deploys, records):
+    command = [sys.executable, "-m", "bench.deploys", str(deploys), "--records", str(records), "--edit", edit, "--json"]
     ran = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False)
 
     assert ran.returncode == 0, ran.stdout + ran.stderr
