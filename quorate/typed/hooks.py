@@ -29,6 +29,7 @@ from .safety.checksums import by_field, difference, fields_table, state_table
 from .safety.in_force import SchemaInForce
 from .safety.level_6 import Level6Schema, restored_schema
 from .safety.schema import COMMANDS
+from .snapshots import Shared
 from .transactions.classes import class_of
 
 if TYPE_CHECKING:
@@ -160,6 +161,7 @@ class Hooks:
         """Note the table of the fields in the last `comparable`, and offer it for comparison if there is a schema."""
         table = state_table(digest, self._fields)
         if self.schema.schema is not None:
+            self._replica.digested = None  # a verdict may have waited for this, and snapshots hold the disputes
             self.checksums.check_state(index, table)
         if self.checksums.recorder is not None:
             self.checksums.recorder.note_digest(index, table)
@@ -219,13 +221,25 @@ class Hooks:
         return self._replica.one_capture()
 
     def trial(self) -> Iterator[bytes]:
-        """Yield a snapshot that is only checked or hashed, and never stored.
-
-        It always uses encoding 2, because seals hold its digest, which must not depend on the feature level.
-        """
+        """Yield a snapshot that is only checked or hashed, and never stored. It always uses encoding 2."""
         with holding(self._replica.transactions.lock):
             chunks = self._replica.snapshot(self._machine, is_trial=True)
         yield from chunks
+
+    def digested(self) -> Iterator[bytes]:
+        """Yield the snapshot that a `Digest` reads. At feature level 7, seals hold the digest of a `trial`.
+
+        From level 8 it is a real one, and `Machine.snapshot` returns the same chunks while the state is unchanged. So
+        one pass over the state both checks it and saves it.
+        """
+        replica = self._replica
+        if not replica.transactions.are_on:  # unlike `level`, this is known after a restore
+            yield from self.trial()
+            return
+        if replica.digested is None:
+            with holding(replica.transactions.lock):
+                replica.digested = Shared(replica.snapshot(self._machine))
+        yield from replica.digested
 
     # The number of commands and alarms that raised an exception. Every batch reads it, so it runs no Python code.
     failures: Any = property(attrgetter("_replica.failures.count"))

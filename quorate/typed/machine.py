@@ -336,6 +336,7 @@ class Machine:
         inside = self._inside
         inside.wall.now_ms = now_ms
         inside.wall.entries += 1
+        inside.digested = None
         alarms = inside.alarms
         while alarms.due_ms is not None and alarms.due_ms <= now_ms:
             inside.ring(self, alarms.take())
@@ -358,6 +359,8 @@ class Machine:
     def snapshot(self) -> Iterator[bytes]:
         """Capture the state now, and return an iterator that encodes it incrementally."""
         self._inside.has_history = True
+        if self._inside.digested is not None:
+            return iter(self._inside.digested)
         with holding(self._inside.transactions.lock):
             return self._inside.snapshot(self)
 

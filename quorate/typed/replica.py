@@ -97,6 +97,7 @@ class Replica:
         level: the feature level at the entry that is being applied.
         skipped: the last command that was rejected as unknown while there was no schema.
         has_history: whether there is a command or a snapshot that a later class might have to read.
+        digested: the snapshot that the last `Digest` has begun, for as long as the state cannot have changed.
     """
 
     def __init__(self, specification: Specification) -> None:
@@ -108,6 +109,7 @@ class Replica:
         self.quota = QuotaInForce()
         self.skipped = ""
         self.has_history = False
+        self.digested: snapshots.Shared | None = None
         self.keeps_dropped_data = False  # see `Hooks.keep_dropped_data`
         self.made_by: int | None = None
         self.is_first = False
@@ -382,6 +384,7 @@ class Replica:
 
     def switch(self, machine: Replicated, offer: bytes) -> None:
         """Give the state the shape that the next code in force has offered."""
+        self.digested = None
         before = self.schema
         if before.schema is None:
             raise ValueError("a switch needs a schema")
@@ -553,6 +556,7 @@ class Replica:
 
     def restore(self, machine: Replicated, chunks: Iterable[bytes]) -> None:
         """Restore the state from a snapshot. If this raises, the state is unchanged; but see `_make_room`."""
+        self.digested = None
         state, unreadable = self._load_readable(machine, chunks)
         with self.replacing(machine):
             self._restore(machine, state, unreadable)

@@ -10,14 +10,14 @@ A batch is large if one of its parts is. It is then written in several chunks, a
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
-from itertools import chain
+from itertools import chain, tee
 from typing import Any, NamedTuple
 
 from quorate.actors.runtime.disposal import dispose
-from quorate.actors.runtime.slices import pause
+from quorate.actors.runtime.slices import can_pause, in_runs, pause, without_pauses
 from quorate.raft.errors import PortableError
 
 from . import tables
@@ -215,6 +215,40 @@ class Rereadable:
             if self._is_keeping:
                 self._kept.append(chunk)
             yield chunk
+
+
+class Shared:
+    """The chunks of a snapshot, for several readers. Each chunk is encoded once, for the reader that is ahead.
+
+    This object keeps them for readers that have yet to begin. Without it, a chunk is freed once all have passed it.
+    """
+
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._unread: Iterator[bytes] = _Source(chunks)
+
+    def __iter__(self) -> Iterator[bytes]:
+        self._unread, chunks = tee(self._unread)
+        return chain.from_iterable(in_runs(chunks, 1))
+
+
+class _Source(Iterator[bytes]):
+    """Shields a generator from its readers. One that paused in it, or saw it fail, would cut the others short."""
+
+    def __init__(self, chunks: Iterator[bytes]) -> None:
+        self._chunks = chunks
+        self._error: Exception | None = None
+
+    def __next__(self) -> bytes:
+        if self._error is not None:
+            raise self._error
+        try:
+            with without_pauses() if can_pause() else nullcontext():
+                return next(self._chunks)
+        except StopIteration:
+            raise
+        except Exception as error:
+            self._error = error
+            raise
 
 
 class Wanted(NamedTuple):

@@ -114,7 +114,9 @@ class SnapshotScheduler:
             return
         finally:
             self.is_busy = False
-            self._lasted_ms = max(self._clock.now_ms() - began_ms, self._lasted_ms // 2)
+            # A typed machine may have had its capture at hand, which says nothing about the next one.
+            earlier_ms = self._lasted_ms if self.work is None else self.stall_ms
+            self._lasted_ms = max(self._clock.now_ms() - began_ms, earlier_ms // 2)
             self._expected_ms = 0
         # Between two slices, a newer one may have arrived, or the state have turned out to be wrong.
         if self._node.snapshots.installing is None and self.is_allowed(False):

@@ -7,6 +7,7 @@ from .mutation import STORIES, Mutation, in_core
 _REPLAYS = "tests/deploys/test_replays.py"
 _VETOES = "tests/typed/test_vetoes.py"
 _HEALING = "tests/typed/test_healing.py"
+_DIGESTS = "tests/typed/test_digests.py"
 
 
 def _in_replay(name: str, before: str, after: str, test: str = "") -> Mutation:
@@ -195,6 +196,26 @@ DEPLOYS = (
         "        if not (differing or (majority is not None",
         "        if not ((differing and majority is None) or (majority is not None",
         STORIES,
+    ),
+    Mutation(
+        "shared chunks of a digest outlive the next command",
+        (("quorate/typed/machine.py", "        inside.digested = None\n", ""),),
+        _DIGESTS,
+    ),
+    Mutation(
+        "shared chunks of a digest that has failed make a short snapshot",
+        (("quorate/typed/snapshots.py", "            self._error = error\n", ""),),
+        _DIGESTS,
+    ),
+    Mutation(
+        "shared chunks give a seal at level 7 another encoding",
+        (("quorate/typed/hooks.py", "if not replica.transactions.are_on:", "if False:"),),
+        _DIGESTS,
+    ),
+    Mutation(
+        "shared chunks are sealed at a higher level than their mark's",
+        (("quorate/typed/releases/switching.py", "if is_outdated or not", "if not"),),
+        "tests/deploys/test_harmless_switch.py",
     ),
     Mutation(
         "now() follows a new leader's clock backwards",

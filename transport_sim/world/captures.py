@@ -35,25 +35,26 @@ class Captures:
 
     Attributes:
         violation: the last one raised. The node takes it for a failed snapshot or digest, and continues.
+        corruptions: counts the calls of `note_corruption`.
     """
 
     def __init__(self, owner: str) -> None:
         self.violation: InvariantError | None = None
         self._owner = owner
-        self._corruptions = 0
+        self.corruptions = 0
 
     def note_corruption(self) -> None:
         """Record that a fault has changed the state behind the node's back, which a capture in flight may show."""
-        self._corruptions += 1
+        self.corruptions += 1
 
     def checked(self, what: str, capture: Callable[[], Iterable[bytes]], expected: bytes) -> Iterator[bytes]:
         """Call `capture`, which may pause. Return its chunks, which are compared once they have all been read."""
-        corruptions = self._corruptions
+        corruptions = self.corruptions
         try:
             chunks = capture()
         except Exception as error:
             self._fail(what, f"its capture raises {error!r}")
-        return self._compared(what, chunks, expected) if corruptions == self._corruptions else iter(chunks)
+        return self._compared(what, chunks, expected) if corruptions == self.corruptions else iter(chunks)
 
     def _compared(self, what: str, chunks: Iterable[bytes], expected: bytes) -> Iterator[bytes]:
         content = bytearray()

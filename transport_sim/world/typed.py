@@ -63,6 +63,7 @@ class TypedHooks:
         self.level = 0
         self._record = record
         self._captures = captures
+        self._corruptions = 0
         self._changes = 0
         self._next_restore = 1
         self.wrap(inner)
@@ -109,15 +110,18 @@ class TypedHooks:
         return layout, self._captures.checked("digest", self._capture, expected)
 
     def afresh(self, call: Callable[..., T], *arguments: Any) -> T:
-        """Like `at_once`, for a check that must neither use nor fill the capture of `Replica.one_capture`."""
+        """Like `at_once`, for a check that must share nothing with a capture or a digest of the node's."""
         replica = self.inner._replica
-        shared = replica._shares_capture, replica._capture
+        if self._corruptions != self._captures.corruptions:
+            self._corruptions = self._captures.corruptions
+            replica.digested = None  # it would rightly lack the change
+        shared = replica._shares_capture, replica._capture, replica.digested
         replica._shares_capture = False
-        replica._capture = None
+        replica._capture = replica.digested = None
         try:
             return at_once(call, *arguments)
         finally:
-            replica._shares_capture, replica._capture = shared
+            replica._shares_capture, replica._capture, replica.digested = shared
 
     def _capture(self) -> Iterable[bytes]:
         _, chunks = self.inner.comparable()

@@ -18,6 +18,9 @@ from .trust import Authoritative, Certain, Contradicted, Contradiction, Trust, V
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import DigestPolicy
 
+LARGE_CHUNK_BYTES = 16 << 10
+MAX_STEP_CHUNKS = 6  # take about as long as a slice
+
 _OVERRULED = (
     "while this member was away, another release of {} took over by replaying entries {} to {}, and that replay has "
     "changed {}; this member discards its own state, and takes the cluster's. Check that data, and in future deploys "
@@ -33,7 +36,7 @@ class State(Protocol):
     @property
     def layout(self) -> int: ...
 
-    def trial(self) -> Iterator[bytes]: ...
+    def digested(self) -> Iterator[bytes]: ...
 
     def offer(self) -> bytes: ...
 
@@ -43,10 +46,10 @@ class State(Protocol):
 class Digest:
     """The checksums of a state at a `Mark`.
 
-    The constructor captures the state. `advance` then reads the capture a chunk at a time, between other work.
+    The constructor captures the state. `advance` then reads the capture step by step, between other work.
 
     The periodic comparison of replicas ignores time zones and shared references. A digest reads a real snapshot
-    instead, because those may be the only things that an edit of the code has changed.
+    instead (see `Hooks.digested`), because those may be the only things that an edit of the code has changed.
 
     Attributes:
         state: the table of the fields; None until it is complete, and empty if the state cannot be read.
@@ -60,15 +63,17 @@ class Digest:
         self._layout = state.layout
         self._fields: dict[str, int] = {}
         # This must not refer back to the digest: in a cycle, an abandoned capture would stay frozen with the state.
-        self._chunks = by_field(state.trial(), self._fields)
+        self._chunks = by_field(state.digested(), self._fields)
         self.advance()
 
     def advance(self) -> None:
-        """Read the next chunk."""
+        """Read the next chunk; or a few large ones, so that a large state needs fewer iterations of the loop."""
         if self.state is not None:
             return
         try:
-            next(self._chunks)
+            for _ in range(MAX_STEP_CHUNKS):
+                if len(next(self._chunks)) < LARGE_CHUNK_BYTES:
+                    break
         except StopIteration:
             self.state = fields_table(self._layout, self._fields)
         except Exception:  # a trial reports why the state cannot be saved

@@ -8,6 +8,7 @@
 | Open           | a switch is due, and it logs a `Mark`, or finds one         | Marked   |
 | Marked         | it logs the `Seal` of a certain state, or of a replay       | Sealed   |
 | Sealed         | a quorum has saved that state, and it logs the `Switch`     | Switched |
+| Marked         | the feature level has risen, so it needs another `Mark`     | Open     |
 | Marked, Sealed | the fence times out, or the switch is no longer due         | Open     |
 | not Switched   | a holder vetoes, and no healthy quorum overrules it         | Vetoed   |
 | Vetoed         | that is over                                                | Open     |
@@ -26,12 +27,14 @@ class Fence:
     """The `Mark` behind which commands wait, and the times from which its timeout follows.
 
     Attributes:
+        level: the feature level at the mark.
         since_ms: when its timeout started. That restarts while no replica could serve commands anyway.
         committed_ms: when the leader saw that the mark is committed.
         digest_ms: how long the leader's digest has taken since then. The timeout grows with it.
     """
 
     mark_index: int
+    level: int
     began_ms: int
     since_ms: int
     committed_ms: int | None = None

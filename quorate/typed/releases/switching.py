@@ -90,7 +90,8 @@ class Switching:
         self._is_unreadable = False  # whether the last seal was of a state that cannot be saved
         self._retry_ms = 0  # no switch begins before this, unless it must
         self._mark_index = 0  # of the mark that is yet to be sealed
-        self._mark_ms = 0  # when that was logged, or else when the next is due
+        # When that was logged, or else when the next is due. The commands that have waited for this leader go first.
+        self._mark_ms: int = leader.node.now + MARK_MS
         self._refusal = ""
         self._evidence: dict[str, tuple[bytes, AtFence]] = {}  # each replica's code and replay, until the next switch
         # Start from the last leader's view. With no reports at all, the first step would abandon its switch.
@@ -297,11 +298,14 @@ class Switching:
     def _switch(self, target: bytes, now: int) -> str:
         """Take the next step towards a code, and return what it waits for."""
         phase = self.phase
-        if not isinstance(phase, Marked | Sealed):
+        # A replica may compute its digest as late as at the seal, and the feature level selects the encoding.
+        is_outdated = isinstance(phase, Marked) and phase.fence.level != self._node.configuration.feature_level
+        if is_outdated or not isinstance(phase, Marked | Sealed):
             self.phase = Open()
             self._mark_index = 0
             if index := self._standing_mark() or self._propose(encode(Mark()), now):
-                self.phase = Marked(Fence(index, now, now))
+                level = self._node.log.configurations.at(index).feature_level
+                self.phase = Marked(Fence(index, level, now, now))
                 self._has_fenced = True
             return "the replicas to apply the commands that came before it"
         fence = phase.fence

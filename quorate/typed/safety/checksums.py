@@ -19,7 +19,7 @@ from quorate.raft.members.checksum_comparison import AUDIT, LAYOUT_BYTES, RESULT
 
 from ..answers import comparable
 from ..packing import pack, unpack
-from ..snapshots import ALARMS, LINKED, ROWS, Continuation
+from ..snapshots import ALARMS, LINKED, ROWS, TABLE, Continuation
 
 if TYPE_CHECKING:
     from quorate.raft.machines.protocols import DigestRecorder, Healer, ReplicatedRelease
@@ -234,6 +234,6 @@ def _field_of(chunk: bytes) -> str | None:
     reader.feed(chunk[:1024])
     try:
         name: str | None = reader.unpack() if reader.read_array_header() else None
-        return reader.unpack() if name == LINKED else name
+        return reader.unpack() if name in (LINKED, TABLE) else name
     except (ValueError, msgpack.OutOfData):
         return None
