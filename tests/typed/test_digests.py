@@ -8,7 +8,6 @@ import pytest
 from quorate import Machine, command
 from quorate.actors.runtime import slices
 from quorate.raft.features import RELEASE_LEVEL, TRANSACTION_LEVEL
-from quorate.raft.members.checksum_comparison import STATE
 from quorate.typed import snapshots
 from quorate.typed.errors import WrongState
 from quorate.typed.releases import in_force
@@ -58,7 +57,7 @@ def test_restored_state_has_the_digest_of_the_original(level):
 def test_digest_names_the_field_whose_records_differ():
     one, other = (digest_of(new_bank(amounts=amounts)) for amounts in ([1, 2], [2, 1]))
 
-    assert difference(STATE, one, other) == "the field payments"
+    assert difference(one, other) == "the field payments"
 
 
 @pytest.mark.parametrize("wider", ["list[Payment | None]", "list[Payment | str]", "list[Payment] | None"])
