@@ -161,11 +161,16 @@ class StateFetch:
         self.settle(now)
 
     def redirect(self, sources: "list[str]", now: int) -> None:
-        """Ask another member, if the one that was asked has sent nothing and is no longer among the sources."""
+        """Ask another member, if the one that was asked is no longer among the sources, and is not sending.
+
+        Such a member may be about to fetch a state itself, and then deletes the snapshot that it has begun to send.
+        """
         download = self._download
-        if download is not None and not download.chunks and sources and download.source not in sources:
-            download.source = sources[0]
-            download.due_ms = now
+        if download is None or download.is_complete or not sources or download.source in sources:
+            return
+        if not download.chunks or now - download.heard_ms > self._node.config.retry_ms:
+            self._download = _Download(sources[0], download.index, now)
+            self._download.is_for_disk = download.is_for_disk
 
     def cancel(self) -> None:
         """Go on applying entries, unless the new state is already being stored."""

@@ -155,6 +155,28 @@ def test_canary_that_is_elected_gives_up_a_transfer_for_its_query(shop):
     cluster.expect_success(doubled)
 
 
+@pytest.mark.parametrize(
+    ("sources", "is_silent", "is_last", "asked"),
+    [
+        (["n2"], True, False, "n2"),
+        (["n2"], False, False, "n1"),
+        (["n2", "n1"], True, False, "n1"),
+        (["n2"], True, True, "n1"),
+    ],
+    ids=["former source is silent", "it still sends", "it is still a source", "it has sent all"],
+)
+def test_transfer_starts_over_if_a_former_source_stops_sending(shop, sources, is_silent, is_last, asked):
+    node = shop.cluster.node("n3")
+    fetch = node.extensions[StateChunk]
+    fetch.begin("n1", node.now, False)
+    fetch.on_state_chunk(StateChunk("n1", node.term, node.log.last_index + 9, 1, 0, b"first", is_last), node.now)
+
+    fetch.redirect(sources, node.now + node.config.retry_ms + is_silent)
+
+    assert (fetch._download.source, fetch._download.chunks) == (asked, [b"first"] if asked == "n1" else [])
+    fetch.cancel()
+
+
 def test_leader_that_takes_the_state_over_does_not_step_down_for_a_query(shop):
     cluster = shop.cluster
     extended = REFACTORED.replace("total: int", "total: int\n    fees: int") + DOUBLED
