@@ -22,7 +22,14 @@ def _in_audit(name: str, before: str, after: str) -> Mutation:
     return Mutation(name, (("quorate/typed/safety/audit.py", before, after),), _HEALING)
 
 
+def _in_project(name: str, before: str, after: str) -> Mutation:
+    return Mutation(name, (("quorate/typed/releases/project.py", before, after),), "tests/typed/test_projects.py")
+
+
 DEPLOYS = (
+    _in_project("name covers only the modules that are loaded", "if self.folder and not _is_", "if False and not _is_"),
+    _in_project("process takes the name of files that it has not loaded", "if file in loaded:", "if False:"),
+    _in_project("command imports a module that a deploy has replaced", "elif self._imports_late and", "elif False and"),
     Mutation(
         "leader keeps a waiting caller uninformed",
         (("raft/driver/server.py", "rollout.refusal or now", "rollout.refusal and now"),),

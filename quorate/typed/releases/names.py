@@ -136,7 +136,7 @@ def _kinds_of(declared: Declared) -> list[Kind]:
 def _signature(declared: Declared) -> list[Any]:
     kinds = _kinds_of(declared)
     records = [kind for kind in reachable(kinds) if isinstance(kind, Named)]
-    fields = [*declared.parameters, *(field for kind in records for field in kind.fields)]
+    fields: list[Any] = [*declared.parameters, *(field for kind in records for field in kind.fields)]
     marks = declared.stored_name, declared.mark.is_command, declared.mark.frees
     return [*marks, declared.result.text, *((each.name, each.since, each.kind.text) for each in fields)]
 

@@ -91,7 +91,7 @@ class Project:
 
     def _files(self) -> set[tuple[str, str]]:
         """Return each file's name within the project, and its path."""
-        found = set()
+        found: set[tuple[str, str]] = set()
         if self.folder and not _is_installed(self.folder):
             found.update(_sources(self.folder, "", is_package=False))
         for top in self._tops:
