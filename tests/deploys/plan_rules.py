@@ -104,7 +104,7 @@ class PlanRules:
     def _check_sources(self):
         node = self._node
         sources = self._plan.sources
-        diverged = set(node.extensions[ChecksumReport].diverged) - {node.id}
+        diverged = set(node.extensions[ChecksumReport]._machine.state.diverged) - {node.id}
         sound = {id for id, each in self._reports.items() if each.is_certain and each.is_offered} - diverged
         self._forbid(self._plan != NO_PLAN and set(sources) != sound, f"has the sources {sorted(sound)}")
         lasting = {id for id in sources if self._reports[id].code == self._release.code}
