@@ -306,10 +306,17 @@ class ReplayDiffers(FatalError):
     """Entries in the log have another effect than before the restart, so the member does not start (contract T5)."""
 
     def __init__(
-        self, machine: str, index: int, what: str, *, wanted: str = "", is_holder: bool = False, unsaveable: str = ""
+        self,
+        machine: str,
+        index: int,
+        what: str,
+        *,
+        has_code_changed: bool = True,
+        wanted: str = "",
+        unsaveable: str = "",
     ) -> None:
         change = f"replaying entry {index} changes {what}"
-        if is_holder:
+        if not has_code_changed:
             cause = (
                 f"{change}, so something that {machine} uses has changed, such as a file, a cached setting or a time "
                 "zone, or it depends on the real time or on chance; start this release in its earlier environment"
@@ -318,7 +325,7 @@ class ReplayDiffers(FatalError):
             cause = f"the code of {machine} has changed, and {change}; start the release that wrote it, {wanted}"
         else:
             cause = f"{machine} or something that it uses has changed, and {change}; start the release that wrote it"
-        if unsaveable and not is_holder:
+        if unsaveable and has_code_changed:
             super().__init__(f"{cause}. It has left no snapshot, because {unsaveable}")
         else:
             super().__init__(f"{cause}, {SAVE_FIRST}. {_FIX_FORWARD}")

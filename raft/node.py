@@ -29,13 +29,6 @@ if TYPE_CHECKING:
     from .status import Status
 
 
-class Gate:
-    """Decides whether a node may append a command. A typed machine's actor fences a switch this way (contract T5)."""
-
-    def may_propose(self) -> bool:
-        return True
-
-
 class Node:
     """One member of a Raft cluster, as a pure state machine.
 
@@ -68,6 +61,7 @@ class Node:
         eligibility: decides whether this node may campaign and vote.
         back_off: the earliest time at which this node, as leader, transfers leadership to a member of higher priority.
         disk_space: tracks how many more bytes the storage can accept.
+        gate: a typed machine's actor, whose `may_propose` fences a switch (contract T5); else None.
         extensions: maps a message class to the optional feature that handles it instead of the role.
         dropped: the number of dropped messages, by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
@@ -104,7 +98,7 @@ class Node:
         self.prng = Prng(seed)
         self.now = now
         self._batch_ms = now  # when the last batch of input ended
-        self.gate = Gate()
+        self.gate: "object | None" = None
         self.extensions: "dict[type, object]" = {}
         self.dropped: "dict[str, int]" = {}
         self.answers: "list[Answer]" = []
@@ -156,7 +150,7 @@ class Node:
 
     def may_propose(self) -> bool:
         """Whether `propose` is allowed."""
-        return self.gate.may_propose()
+        return self.gate is None or bool(self.gate.may_propose())  # type: ignore[attr-defined]  # see `gate`
 
     def propose(self, data: bytes, now: int) -> int:
         """Append a command to the log, if this node leads.

@@ -11,7 +11,7 @@ from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
 from ..messages import Append
-from ..node import Gate, Node
+from ..node import Node
 from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
 from .machine_reads import RESTORING
@@ -184,7 +184,7 @@ class SharingActor(RaftActor):
         return entries[len(replies) :]
 
 
-class TypedActor(SharingActor, Gate):
+class TypedActor(SharingActor):
     """The actor of a typed machine, which must be wrapped in its `quorate.typed.guards.Guards`."""
 
     # CPython is slower at every attribute and method of an object whose dict has 30 keys or more.

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate import LocalCluster
+from quorate import LocalCluster, QuorateError
 from tests.support.waiting import T, until
 from tests.typed.lockstep import started
 
@@ -53,7 +53,13 @@ def test_only_named_data_is_lost(second, note, size, tmp_path):
 
 
 @pytest.mark.contract("T4")
-def test_release_that_drops_fields_starts_after_a_crash(tmp_path):
+def test_release_that_drops_fields_starts_once_no_write_to_them_is_left_to_replay(tmp_path, no_idle_snapshots):
     run(FULL, 1, tmp_path, crashes=True)
+    shop = type(started(NAMED)[0])
+    refused = pytest.raises(QuorateError, match="changes the effect of place")
+    with refused, LocalCluster(1, machine=shop, directory=tmp_path) as cluster:
+        shop.on(cluster).place(1, timeout=T)
 
-    assert {len(each.orders) for each in run(NAMED, 1, tmp_path)} == {2}
+    run(FULL, 1, tmp_path)
+
+    assert {len(each.orders) for each in run(NAMED, 1, tmp_path)} == {3}

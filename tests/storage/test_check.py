@@ -57,14 +57,21 @@ def test_file_has_one_readable_line_for_each_part(check):
         BANK.replace("amount", "cents").replace("cents: int", "cents: Annotated[int, Was('amount')]"),
         SECOND,
         BANK.replace("\\xff", "\\xfe"),
-        BANK.replace('= "cash"', '= "{}"'),
         BANK.replace("size: int", "size: int | None"),
     ],
-    ids=["renamed class", "declared argument", "raised version", "argument default", "field default", "wider type"],
+    ids=["renamed class", "declared argument", "raised version", "argument default", "wider type"],
 )
 def test_harmless_edit_is_safe(check, data, edited):
     check(BANK, "--write")
     assert check(edited, data)[0] == 0
+
+
+def test_another_default_is_safe_unless_a_replay_would_store_it(check, data):
+    edited = BANK.replace('= "cash"', '= "{}"')
+    check(BANK, "--write")
+
+    assert check(edited)[0] == 0
+    assert "changes the effect of remind" in check(edited, data)[1]
 
 
 def test_declared_removal_is_listed(check):
@@ -190,7 +197,7 @@ def test_nondeterminism_is_a_problem_but_a_failed_call_is_not(check, monkeypatch
     source = BANK.replace("{self.uuid()}", "{__import__('time').perf_counter_ns()}")
     code, output = check(source, crashed(release(monkeypatch, source), tmp_path / "random"))
     assert code == 1
-    assert "the result of remind in Bank, because that command is not deterministic" in output
+    assert "the result of remind in Bank, but not its effect" in output
 
     source = BANK.replace("+= amount", "+= 1 // amount")
     with running(release(monkeypatch, source), tmp_path / "failed") as (cluster, bank):

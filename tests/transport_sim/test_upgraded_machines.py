@@ -95,16 +95,18 @@ def deploying(*releases, seed=1, nodes=3, faults="none", clients=(count,), secon
     return Simulation(seed, nodes, faults, 3, machine=releases, clients=clients, second_process=second_process, **more)
 
 
-def kill_and_upgrade(simulation):
+def kill_and_upgrade(simulation, loses_notes=False):
     """Leave no holder of the code in force, just after a command that no snapshot covers."""
     leader = simulation.leader()
     members = [host for host in simulation.hosts if host.actor is not None]
     applied = 0 if leader is None else leader.node.log.applied_index
     if not all(host.may_upgrade and host.snapshot_index + 2 < applied for host in members):
-        simulation.scheduler.after(10_000, kill_and_upgrade, simulation)
+        simulation.scheduler.after(10_000, kill_and_upgrade, simulation, loses_notes)
         return
     for host in members:
         host.crash(loses_power=False)
+        if loses_notes:
+            host.notes.replace(b"")
         host.upgrade()
         host.start()
 
@@ -157,7 +159,7 @@ def test_reference_and_second_process_repeat_an_adopted_replay():
 
 def test_adopted_replay_that_cannot_be_repeated_is_reported():
     simulation = deploying(First, Drifts, nodes=1)
-    simulation.scheduler.after(700_000, kill_and_upgrade, simulation)
+    simulation.scheduler.after(700_000, kill_and_upgrade, simulation, True)
 
     assert "the same class computes another state" in simulation.run().violation.message
 

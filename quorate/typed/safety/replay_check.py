@@ -224,8 +224,8 @@ class ReplayCheck:
             self._typed.name,
             index,
             what,
+            has_code_changed=not is_holder,
             wanted=release.title,
-            is_holder=is_holder,
             unsaveable=self._unsaveable.problem,
         )
 
