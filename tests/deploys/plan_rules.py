@@ -41,6 +41,8 @@ class PlanRules:
         was_fenced = self._switching.is_fenced()
         plan = self._plan = self._step(now)
         self._read_reports()
+        if self._is_vetoed():
+            return plan
         has_switched = 0 < self._switch_index <= node.log.applied_index
         if has_switched:
             if self._transfers >= TRANSFERS:
@@ -84,6 +86,21 @@ class PlanRules:
         self._willing = {each.code for each in self._voters if not each.objection}
         half = len({self._node.id, *self._replicas}) / 2
         self._majority = next((code for code in self._willing - {in_force} if staying.count(code) > half), None)
+
+    def _is_vetoed(self):
+        """Whether a holder's replay differs, and too few others have replayed theirs. Nothing may happen then."""
+        reports = self._reports
+        holders = {id: each for id, each in reports.items() if each.code == self._release.code}
+        vetoing = {id for id, each in holders.items() if each.is_lost and each.objection}
+        healthy = {id for id, each in reports.items() if each.is_offered} - vetoing
+        is_vetoed = vetoing and not self._switch_index and not self._is_quorum(healthy)
+        self._forbid(is_vetoed and (self._plan.sources or not self._switching.is_fenced()), "overrules a veto")
+        return is_vetoed
+
+    def _is_quorum(self, members):
+        configuration = self._node.configuration
+        counted = {*members, *configuration.witnesses}
+        return all(2 * len(counted.intersection(each)) > len(each) for each in configuration.voter_sets)
 
     def _check_plan(self):
         plan = self._plan
@@ -186,12 +203,10 @@ class PlanRules:
         return bool(seal.replayed_by and earlier) and earlier[0]._replace(mark_index=seal.mark_index) == seal
 
     def _check_switch(self, switch):
-        configuration = self._node.configuration
         self._switch_index = self._node.log.last_index
         self._forbid(switch.code != self._plan.target or self._plan.refusal, "switches against its plan")
         saved = {id: each.code for id, each in self._fenced.items() if each.is_saved}
-        counted = {*saved, *configuration.witnesses}
-        has_quorum = all(2 * len(counted.intersection(each)) > len(each) for each in configuration.voter_sets)
+        has_quorum = self._is_quorum(saved)
         is_saveable = self._seal.state and (saved or any(each.can_save for each in self._fenced.values()))
         must_save = is_saveable or (self._has_holder and self._transfers < TRANSFERS)
         self._forbid(must_save and not (has_quorum and switch.code in saved.values()), "switches from an unsaved state")

@@ -13,6 +13,7 @@ from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import REAL
+from quorate.typed.safety.notebook import OUTCOME, Notebook
 from tests.deploys.deploys import CLEAN, CONTRADICTED, KILLED, POWER_LOSS, RELOADED
 from tests.deploys.history import History, Report
 from tests.deploys.onlooker import Onlooker
@@ -26,6 +27,7 @@ from tests.workers.rentals import call_vault
 
 STOPS = (CLEAN, KILLED, POWER_LOSS, RELOADED)
 MIXES = (("pay", "tip", "remind", "audit"), ("pay", "tip", "remind"), ("tip", "remind"), ("pay",), ("tip",))
+AT_BIRTH_SHARE = 0.15  # of the runs
 CALL_S = 10
 VAULT_SHARE = 0.3  # of the calls
 TAKEOVER_TIMEOUTS = 60  # for which a leader may keep a code that it had to put in force itself
@@ -80,6 +82,7 @@ class Releases(Workload):
         self._is_refused = False  # whether a sole replica has stopped with `ReplayDiffers`
         self._contradicted_s = None
         self._has_corrupted = False
+        self._on_answer = None
         self._ledger = Ledger("shop")
         self._load_rng = service.rng.fork("load")
         service.ledgers.append(self._ledger)
@@ -92,12 +95,30 @@ class Releases(Workload):
     def start(self):
         service = self.service
         self._keep_calling()
+        if len(service.plan.workloads) == 1 and self._rng.happens(AT_BIRTH_SHARE):
+            self._deploy_at_birth()
         self._wait()
         service.expect("T5", lambda: len(self._history.switches) == 1 and "no code is in force")
         for id in self._learners:
             service.expect("M2", partial(self._demote, id))
         service.seen[f"{len(self._replicas)} replicas"] += 1
         service.seen.update(["a witness"] * len(service.plan.witnesses) + ["a learner"] * len(self._learners))
+
+    def _deploy_at_birth(self):
+        """Replace every member as soon as the first call has returned."""
+        service = self.service
+        service.log("rollout: at birth")
+        service.seen["a rollout at birth"] += 1
+        self._on_answer = self._kill_all
+        service.expect("T5", lambda: not self._history.results and "no call has returned")
+        self._complete(self._all_at_once(service.deployed_sites, KILLED))
+
+    def _kill_all(self):
+        self._on_answer = None
+        self._is_gentle = False
+        for site in self.service.deployed_sites:
+            for worker in site.workers:
+                self.service.scheduler.next(worker.kill)
 
     def _demote(self, id):
         cluster = self.service.cluster
@@ -162,6 +183,8 @@ class Releases(Workload):
         except QuorateError as error:
             raise InvariantError("T5", f"{method}, which every release has, raises {error!r}") from error
         self.service.seen["writes"] += 1
+        if self._on_answer is not None:
+            self._on_answer()
 
     async def _read(self, worker, name):
         history = self._history
@@ -202,6 +225,8 @@ class Releases(Workload):
             ways.append(self._on_new_disks)
         steps = [Step("rolling-restart", self._as_step(way)) for way in ways]
         may_heal = len(self._replicas) - len(self._learners) > 2 and self.service.plan.compare_ms < 10_000
+        has_majority = len(self._replicas) - len(self._learners) > 2
+        steps += [Step("bit-rot", self._misrecord)] * has_majority
         return steps + [Step("bit-rot", self._corrupt)] * (may_heal and not self._has_corrupted)
 
     def _as_step(self, way):
@@ -390,6 +415,26 @@ class Releases(Workload):
         host.machine.captures.note_corruption()
         self.service.expect("M16", lambda: host.machine.inner.junk and f"{host.id} has not healed")
         self.service.seen["replicas that heal"] += 1
+
+    def _misrecord(self):
+        """Restart one holder with a record that its replay contradicts, as if a file that it reads had changed."""
+        service = self.service
+        service.settle()
+        site = self._rng.pick(self._replicas)
+        log = site.host.node.log
+        commands = self._history.commands.values()
+        index = max(
+            (index for _, index in commands if site.host.snapshot_index < index <= log.applied_index), default=0
+        )
+        if not index or index <= log.base_index:
+            return
+        record = OUTCOME.pack(index, log.term_at(index), 1 << 32)
+        service.log(f"the record of entry {index} on {site.host.id} is wrong")
+        self._is_gentle = False
+        self._stop(site.workers, KILLED)
+        Notebook(site.host.notes).add_outcomes(record, index)
+        self._wait()
+        service.seen["holders whose replay differs"] += 1
 
     # Recovery
 

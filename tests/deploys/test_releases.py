@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorate.actors.errors import ReplayDiffers
 from quorate.raft.driver.certain_reads import CertainReads
 from quorate.raft.driver.server import TypedActor
 from quorate.typed.guards import Guards
@@ -10,6 +11,7 @@ from quorate.typed.releases.healing import Healing
 from quorate.typed.releases.in_force import ReleaseInForce
 from quorate.typed.releases.switching import Switching
 from quorate.typed.safety.state_shape import StateFit
+from quorate.typed.transactions.effects import Effects
 from tests.deploys.rollouts import STOPS, Releases
 from tests.deploys.shop import EDITS
 from tests.deploys.troubles import MOMENTS
@@ -57,12 +59,18 @@ def test_cases_reach_every_rollout_and_crash_at_every_step():
         "refused replays of one replica",
         "refused replays of several replicas",
         "replicas that heal",
+        "holders whose replay differs",
+        "a rollout at birth",
     ]
     check_reached(wanted, 150, Releases)
 
 
 def _any_other_code(self):
     return next((each.code for each in self._candidates().values() if each.code != self._release.code), b"")
+
+
+def _refuse(release, index, what):
+    raise ReplayDiffers("Shop", index, what)
 
 
 BUGS = {
@@ -80,6 +88,9 @@ BUGS = {
     "a holder that stops leaves no state": (TypedActor, "take_last_snapshot", lambda self: False),
     "a holder that stops waits in vain": (TypedActor, "hand_over_code", lambda self: True),
     "a changed query goes to the code in force": (ReleaseInForce, "is_own_query", lambda *_: False),
+    "a replay's effects go unchecked": (Effects, "checksum", lambda *_: 0),
+    "commands run before the first switch": (Guards, "awaits_first_switch", False),
+    "a holder whose replay differs stops": (ReleaseInForce, "veto", _refuse),
     "a replica that differs stops": (Healing, "begin", lambda *_: False),
     "a replica that differs keeps its state": (ReleaseInForce, "diverge", lambda *_: None),
 }

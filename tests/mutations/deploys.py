@@ -98,11 +98,6 @@ DEPLOYS = (
         _REPLAYS,
     ),
     Mutation(
-        "record of an entry has no effect",
-        (("quorate/typed/safety/checksums.py", "effect = self.effect\n", "effect = 0\n"),),
-        "tests/deploys/test_releases.py",
-    ),
-    Mutation(
         "command runs before the first switch",
         (("raft/driver/server.py", "bool(self._machine.awaits_first_switch) or ", ""),),
         _VETOES,
