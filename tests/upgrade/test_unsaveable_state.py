@@ -85,9 +85,13 @@ def test_corrected_release_is_refused_with_a_remedy_that_works(count, is_upgrade
     first = ready(*[shops.start(daemon, FAULTY, *origin) for daemon in shops.all])
     with shops.client(FAULTY) as shop:
         assert [shop.pay(100), shop.pay(100)] == [88, 175]
+    # The upgrade is other code, so only a member that has applied the payments before it has a record of them.
+    last_index = max(daemon.status["applied_index"] for daemon in shops.all)
+    until(lambda: all(daemon.status["applied_index"] >= last_index for daemon in shops.all))
 
     shops.deploy(FAULTY)
-    until(lambda: NAMES_IT in TODAYS.run("status", "--json", "--endpoints", first.client_address), "does it say why")
+    status = "status", "--json", "--cluster", "--endpoints", first.client_address  # any of them may lead
+    until(lambda: NAMES_IT in TODAYS.run(*status), "does it say why")
     assert "total must be int, not float" in first.logged
     assert "only widens the annotation" in first.logged
     assert shops.have("feature_level", PREVIOUS_LEVEL)
