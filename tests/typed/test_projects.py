@@ -257,3 +257,18 @@ def test_processes_of_one_deployment_have_one_name_whatever_objects_their_comman
         return subprocess.check_output([sys.executable, *arguments], cwd=tmp_path / seed, env=environment)
 
     assert name("1", "10", "shop.py") == name("2", "10", "-c", "import setuptools, shop") != name("3", "12", "shop.py")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems reject such a name")
+def test_file_whose_name_is_not_utf_8_can_be_reported(checkouts):
+    assert checkouts.files({"shop.py": PLAIN, "caf\udce9.py": ""}) == {"shop.py", "caf?.py"}
+
+
+def test_spare_replica_has_its_members_name(checkouts):
+    hooks = checkouts.load({"shop.py": PLAIN})().__quorate__
+    alone = hooks.release.own_code
+
+    hooks.name_release("v1")
+
+    assert hooks.initial_copy().__quorate__.release.own_code == hooks.release.own_code
+    assert not hooks.release.own_code.startswith(alone)
