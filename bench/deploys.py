@@ -36,10 +36,12 @@ class Fleet:
 
     Attributes:
         payments: when each write was acknowledged, by the host's clock, and the fee that it returned.
+        switches_s: for each deploy, when the second member started and was ready. The switch lies in between.
     """
 
     def __init__(self, stack: ExitStack, edit: str) -> None:
         self.payments: list[tuple[float, int]] = []
+        self.switches_s: list[tuple[float, float]] = []
         self.failures: list[str] = []
         self.slowest_s = 0.0
         self._stack = stack
@@ -62,8 +64,11 @@ class Fleet:
         for name in NAMES:
             self.drain(name)
             self._processes[name].communicate()  # at the end of its input, it closes its member
+            began_s = time.monotonic()
             self._processes[name] = self._start(name, release)
             charged = self.ask(name, "serve")
+            if name == NAMES[1]:
+                self.switches_s.append((began_s, time.monotonic()))
         if self._edit == "fee" and charged != release:
             raise click.ClickException(f"release {release} is ready everywhere, but release {charged} answers")
         if (switches := self.ask(NAMES[-1], "switches")) != release:
@@ -111,6 +116,7 @@ def measure(deploys: int, records: int, edit: str) -> dict[str, Any]:
         "errors": sorted(set(fleet.failures)),
         "replicas_are_equal": len(states) == 1,
         "state_matches_results": all(state[:2] == acknowledged for state in states),
+        "switch_pauses_ms": [round(1000 * fleet.longest_pause_s(*period)) for period in fleet.switches_s],
         "pauses_ms": pauses_ms,
         "median_pause_ms": median(pauses_ms),
         "longest_pause_ms": max(pauses_ms),
@@ -131,7 +137,9 @@ def main(deploys: int, records: int, edit: str, as_json: bool) -> None:
     Each release raises a limit, which changes no result; or raises a fee, which changes every result; or adds a field
     to the records.
 
-    A deploy's pause is its longest time without an acknowledged write, so it covers the switch and the restarts.
+    A deploy's pause is its longest time without an acknowledged write, so it covers the switch, the restarts, and the
+    comparisons that follow them. A switch's pause is the longest while the second member starts.
+
     Exits with 1 if a request has failed, or the replicas differ from each other or from the results.
     """
     figures = measure(deploys, records, edit)

@@ -30,3 +30,4 @@ def test_no_request_fails_and_the_replicas_stay_equal(edit, deploys, records):
     assert figures["replicas_are_equal"]
     assert figures["state_matches_results"]
     assert len(figures["pauses_ms"]) == deploys
+    assert all(0 < one <= whole for one, whole in zip(figures["switch_pauses_ms"], figures["pauses_ms"], strict=True))
