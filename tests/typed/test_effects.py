@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorate.actors.runtime import slices
 from quorate.typed.safety.checksums import RESULT_BITS
 from quorate.typed.transactions import deferral, dicts
 from tests.typed import scrambling
@@ -58,6 +59,8 @@ class Note(BaseModel):
     text: str = ""
     stars: int = 0
 
+END, BLANK = Cons(0), Ticket(0)
+
 class Bank(Machine):
     total: int
     other: int
@@ -78,6 +81,7 @@ class Bank(Machine):
     last: Ticket | Refund | None
     head: Link | None
     cons: Cons | None
+    history: list[Cons]
     note: Note = Note()
 
     def ring(self, number: int) -> None:
@@ -228,6 +232,28 @@ def test_checksum_does_not_depend_on_the_way_to_a_change(effect):
     checksums = effect(*[body for pair in SAME for body in pair])
     for pair in SAME:
         assert next(checksums) == next(checksums), pair
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "self.cons = END",
+        "self.last = BLANK",
+        "self.cons = self.cons or END; self.history += [self.cons, END]",
+    ],
+)
+def test_checksum_does_not_depend_on_an_identity_that_a_restore_loses(load, body):
+    machine = load(f"{SOURCE}        {body}\n").Bank()
+    call = "run", "ann", "bob", 0
+    do(machine, *call)
+    assert outcome(copy(machine), *call) == outcome(machine, *call)
+
+
+def test_command_that_stores_a_large_set_does_not_pause_before_its_commit(load):
+    machine = load(f"{SOURCE}        tags = set(range(number)); self.tags = tags; self.total = number\n").Bank()
+    do(machine, "fill")
+    for _ in slices.steps(lambda: outcome(machine, "run", "ann", "bob", 5000), lambda: lambda: True):
+        assert machine.total == 0
 
 
 def shown(machine):

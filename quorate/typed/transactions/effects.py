@@ -13,12 +13,15 @@ from __future__ import annotations
 from binascii import crc32
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import nullcontext
 from datetime import date, datetime
 from enum import Enum, Flag
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 import msgpack
+
+from quorate.actors.runtime.slices import can_pause, without_pauses
 
 from ..containers import PLAIN, OneOf
 from ..encoding import VALUE_2
@@ -56,8 +59,8 @@ class _Layout:
         parameters = getattr(kind.classes[0], "__dataclass_params__", None)
         self.text = kind.text if is_alternative else ""
         self.names = {field.attribute: field.name for field in fields}
-        self.is_recursive = kind.is_recursive
-        self.is_frozen = not kind.is_mutable or getattr(parameters, "frozen", False)
+        self.is_linked = kind.is_linked
+        self.is_frozen = getattr(parameters, "frozen", False)
         self._values = getter(list(self.names))
         self._blanks = sorted((names.index(blank.name), blank.plain) for blank in kind.blanks)
 
@@ -86,7 +89,7 @@ class Effects:
         self._layouts = {cls: _Layout(kind, kind in alternatives) for cls, kind in stored.records.items()}
         self._pack = msgpack.Packer(default=self._plain, strict_types=True, unicode_errors="surrogatepass").pack
         self._journal: Journal | None = None
-        self._linked: list[Any] = []  # the new recursive records that the call has stored
+        self._linked: list[Any] = []  # the new linked records that the call has stored
 
     def checksum(
         self, journal: Journal, fields: dict[str, Any], before: dict[str, Any], arguments: Sequence[Any]
@@ -119,8 +122,9 @@ class Effects:
         return pieces
 
     def _has_identity(self, value: Any) -> bool:
+        """Whether to count any other object as a change. Other records may be constants, which a restore copies."""
         layout = self._layouts.get(type(value))
-        return isinstance(value, Journaled) if layout is None else not layout.is_frozen
+        return isinstance(value, Journaled) if layout is None else layout.is_linked
 
     def _changed(self, journal: Journal, fields: dict[str, Any], arguments: Sequence[Any]) -> list[bytes]:
         """Describe the containers, records and alarms that the call has changed in place."""
@@ -197,11 +201,14 @@ class Effects:
         if cls is tuple:
             return list(value)
         if layout := self._layouts.get(cls):
-            return self._link(value, layout) if layout.is_recursive else layout.described(value)
+            return self._link(value, layout) if layout.is_linked else layout.described(value)
         if isinstance(value, _CONTAINERS):
             if isinstance(value, Journaled) and len(value) > MAX_REREAD:
                 return [cls.__name__, len(value)]
-            return dict(value.items()) if isinstance(value, dict) else list(SORTED.get(cls, iter)(value))
+            if isinstance(value, (set, frozenset)):
+                with without_pauses() if can_pause() else nullcontext():  # sorting may pause, and a commit must not
+                    return list(SORTED.get(cls, iter)(value))
+            return dict(value.items()) if isinstance(value, dict) else list(value)
         if isinstance(value, int) and value.bit_length() > 63:
             return hex(value)
         if (base := as_base(value, VALUE_2)) is not value:
