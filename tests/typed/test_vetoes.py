@@ -104,6 +104,20 @@ def test_harmless_edit_starts_by_itself(shop, source):
     assert shop.query("n1", "revenue") == 360
 
 
+def test_edit_that_fills_a_new_field_of_a_record_starts_by_itself(shop):
+    till = "@dataclass\nclass Till:\n    cents: int = 0\n{}\nclass Shop("
+    source = "from dataclasses import dataclass\n" + SHOP.replace("class Shop(", till)
+    source = source.replace("    total: int", "    total: int\n    till: Till")
+    source = source.replace("int) -> None:\n", "int) -> None:\n        self.till.cents += cents{}\n")
+    shop.deploy(source.format("", ""), *ALL)
+    shop.call("tip", 100)
+
+    added = "    tips: list[int] = field(default_factory=list)", "; self.till.tips.append(cents)"
+    shop.deploy("from dataclasses import field\n" + source.format(*added), *ALL)
+
+    assert shop.query("n1", "revenue") == 180
+
+
 @pytest.fixture
 def _short_reports(monkeypatch):
     monkeypatch.setattr(evidence, "MAX_KEPT", 2)

@@ -59,6 +59,7 @@ class _Layout:
         parameters = getattr(kind.classes[0], "__dataclass_params__", None)
         self.text = kind.text if is_alternative else ""
         self.names = {field.attribute: field.name for field in fields}
+        self.pending = [field.attribute for field in kind.all_fields if field.attribute not in self.names]
         self.is_linked = kind.is_linked
         self.is_frozen = getattr(parameters, "frozen", False)
         self._values = getter(list(self.names))
@@ -175,6 +176,8 @@ class Effects:
             elif layout := self._layouts.get(type(value)):
                 for attribute, name in layout.names.items():
                     yield path and (*path, name), getattr(value, attribute)
+                for attribute in layout.pending:
+                    yield None, getattr(value, attribute)
 
     def _stored_links(self) -> Iterator[bytes]:
         """Describe each of `_linked` by itself, since a chain of them may be too deep for recursion."""
