@@ -352,11 +352,11 @@ class TypedActor(SharingActor):
         super().abandon(reason)
 
     def _settle(self, first: int, answers: "list[object]") -> None:
-        self._machine.recorder.flush()
+        has_shared = self._machine.recorder.flush()
         if not self._in_force.trust.is_authoritative:
             self._abandon_proposals("the leader's state has turned out to differ from the majority's")
             return
-        if self._machine.recorder.others:
+        if has_shared:
             self._transport.send(self.node.outbox.take())  # the checksums must not die with this member
         super()._settle(first, answers)
 

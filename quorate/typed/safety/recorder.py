@@ -6,6 +6,7 @@ import struct
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from quorate.raft.members.poll import other_replicas
 from quorate.raft.members.releases import RESULTS, ReleaseNote
 
 from .notebook import DIGEST, ENTRY, OUTCOME, SCHEMA
@@ -40,11 +41,13 @@ class Recorder:
         self._notebook = notebook
         self._evidence = evidence
         self._replay = replay
+        self._term = 0  # in which this member has last shared outcomes
+        self._unsure_until_ms = 0
         self._generation = -1  # of the noted schema
         self._flush_ms: int | None = None
 
-    def flush(self) -> None:
-        """Write the outcomes so far. The leader does this before it answers their callers."""
+    def flush(self) -> bool:
+        """Write the outcomes so far, as the leader does before it answers; return whether it has shared them."""
         self._flush_ms = None
         if self._typed.schema.generation != self._generation and self._replay.is_verified():
             self._generation = self._typed.schema.generation
@@ -53,13 +56,12 @@ class Recorder:
         if not self._release.trust.is_certain:
             self._compare_provisional()
         if not unwritten:
-            return
+            return False
         packed = struct.pack(f"<{len(unwritten)}Q", *unwritten)
         if not self._replay.has_skipped:  # a note would vouch for the skipped entry
             self._notebook.add_outcomes(packed, unwritten[-3])
-        if self.others:
-            self._share(packed)
         unwritten.clear()
+        return self._node.leading is not None and self._share(packed)
 
     def _compare_provisional(self) -> None:
         """Move the provisional outcomes from the queue to the `Evidence`. Only certain ones may be noted."""
@@ -69,12 +71,18 @@ class Recorder:
         flat[:] = [number for each in outcomes if each[0] <= base_index for number in each]
         self._evidence.add_replayed(each for each in outcomes if each[0] > base_index)
 
-    def _share(self, packed: bytes) -> None:
+    def _share(self, packed: bytes) -> bool:
+        """Send outcomes to the replicas with other code. A new leader does not know yet which those are."""
         node = self._node
-        if node.leading is not None:
-            for member in self.others:
-                if member != node.id:
-                    node.outbox.send_in_term(member, ReleaseNote(node.id, node.term, RESULTS, packed))
+        if self._term != node.term:
+            self._term = node.term
+            self._unsure_until_ms = node.now + node.config.election_timeout_ms
+        is_unsure = node.now < self._unsure_until_ms and self._release.code
+        members = other_replicas(node) if is_unsure else self.others
+        for member in members:
+            if member != node.id:
+                node.outbox.send_in_term(member, ReleaseNote(node.id, node.term, RESULTS, packed))
+        return bool(members)
 
     def add_shared(self, packed: bytes) -> None:
         """Note the outcomes that the leader has sent, and compare them with this replica's."""
