@@ -129,7 +129,7 @@ class SchemaChanges:
         may_wait = bool(silent) and is_early
         wishes = self._poll.responses()
         # A member that has responded may be worth waiting for too: a switch of code outdates its wish.
-        is_complete = not silent or (is_absent and self._is_first_due())
+        is_complete = not silent or (self._is_first_due() and (is_absent or not is_early))
         decision = self._typed.schema.decide(wishes, is_complete, is_early)
         if not may_wait and (wishes or not is_replaying):
             self._is_requested = False
@@ -157,7 +157,7 @@ class SchemaChanges:
         return True
 
     def _is_first_due(self) -> bool:
-        """Whether commands wait for the first schema, so that it must not wait for a member that is down."""
+        """Whether commands wait for the first schema, so that it must not wait for a member that is down or stuck."""
         return self._typed.schema.schema is None and self._node.configuration.feature_level >= RELEASE_LEVEL
 
     def _send(self, member: "str | None", wish: bytes) -> None:

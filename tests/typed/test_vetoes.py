@@ -56,6 +56,20 @@ def test_first_command_follows_the_first_switch(absent):
         cluster.abandon()
 
 
+def test_first_command_does_not_wait_for_a_member_whose_disk_has_stalled():
+    releases = Releases(compiled(SHOP))
+    with Scenario(3, machine=releases) as cluster:
+        shop = Shop(cluster, releases)
+        nodes = [cluster.node(id) for id in ALL]
+        cluster.run_until(lambda: all(node.term and node.outbox.hard_state_is_durable for node in nodes))
+        cluster.run_until(cluster.leader)
+        cluster.stall_disk(next(node.id for node in nodes if not node.leading), 600_000)
+        cluster.run(5 * cluster.election_timeout_ms)
+
+        assert shop.call("pay", 100) == 90
+        cluster.abandon()
+
+
 def test_first_command_waits_until_the_replicas_have_one_class_and_says_so():
     releases = Releases(compiled(SHOP))
     releases.classes["n3"] = compiled(WITH_INDEX)
