@@ -59,9 +59,9 @@ class Hooks:
         """The schema in force; each change replaces this object."""
         return self._replica.schema
 
-    def name_release(self, label: str | None) -> None:
+    def name_release(self, label: str | None, has_project: bool = True) -> None:
         """Name the release that this process runs, before the replica gets any entry or snapshot; see `Name`."""
-        self.release.own = Name(type(self._machine), label, has_project=True)
+        self.release.own = Name(type(self._machine), label, has_project=has_project)
 
     @property
     def uses_clock(self) -> bool:

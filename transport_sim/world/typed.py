@@ -6,8 +6,6 @@ from collections.abc import Callable, Iterable
 from itertools import chain
 from typing import Any, Protocol, TypeVar
 
-from quorate.typed.releases.names import Name
-
 from .captures import Captures, at_once
 from .rng import RandomSource
 from .scheduler import Scheduler
@@ -92,7 +90,7 @@ class TypedHooks:
 
     def name_release(self, label: str | None) -> None:
         """Leave the files and the packages out, so that a run is the same in any checkout and on any host."""
-        self.release.own = Name(self.inner.schema.own.machine, label)
+        self.inner.name_release(label, has_project=False)
 
     def is_own_query(self, query: object) -> bool:
         """Ask about the query inside a `machine.Query`."""
