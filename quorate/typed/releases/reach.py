@@ -155,7 +155,7 @@ class Reach:
             self._add(".".join(path), value)
 
     def _attribute(self, value: Any, name: str) -> Any:
-        """Read a variable of the project's module or class, or any upper-case attribute, as of Django's settings."""
+        """Read a variable of the project's module, class or object, or any upper-case attribute, as of Django's."""
         if name.startswith("__"):
             return _MISSING
         if issubclass(type(value), ModuleType):
@@ -165,6 +165,10 @@ class Reach:
         with suppress(Exception):  # a proxy may have no target yet
             if name.isupper():
                 return getattr(value, name)
+            # What a descriptor has cached depends on what this process has done so far.
+            is_cached = hasattr(type(getattr_static(type(value), name, None)), "__get__")
+            if not is_cached and self._project.includes(namespace_of(type(value))):
+                return vars(value)[name]
         return _MISSING
 
 
