@@ -187,6 +187,13 @@ def test_process_whose_link_was_moved_after_the_import_has_a_name_of_its_own(che
     assert changed(Name(shop, has_project=True).parts, checkouts.parts(files, path=["v2"])) == {"file shop.py"}
 
 
+def test_link_that_cannot_be_followed_is_ignored(checkouts):
+    def link(folder):
+        (folder / "logs").symlink_to("logs")
+
+    assert checkouts.parts({"shop.py": PLAIN}, prepare=link) == checkouts.parts({"shop.py": PLAIN})
+
+
 def test_file_from_a_host_whose_clock_is_ahead_keeps_the_name(checkouts):
     def postdate(folder):
         os.utime(folder / "shop.py", (time.time() + 3600,) * 2)

@@ -158,7 +158,8 @@ def _sources(folder: str, prefix: str, is_package: bool, above: tuple[str, ...] 
     is_package = is_package or any(each.name == "__init__.py" for each in modules)
     if modules or is_package or not prefix:
         for each in entries:
-            if each.name.isidentifier() and each.name not in ("__pycache__", "node_modules") and each.is_dir():
+            # Unlike `each.is_dir`, this does not raise for a link that cannot be followed.
+            if each.name.isidentifier() and each.name not in ("__pycache__", "node_modules") and os.path.isdir(each):
                 yield from _sources(each.path, f"{prefix}{each.name}/", is_package, (*above, real))
 
 
