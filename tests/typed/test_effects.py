@@ -59,6 +59,17 @@ class Note(BaseModel):
     text: str = ""
     stars: int = 0
 
+class Hidden:
+    def __get__(self, record, cls):
+        return 0 if record is None else record._level
+
+    def __set__(self, record, value):
+        record._level = value
+
+@dataclass
+class Gauge:
+    level: int = Hidden()
+
 END, BLANK = Cons(0), Ticket(0)
 
 class Bank(Machine):
@@ -79,6 +90,7 @@ class Bank(Machine):
     tags: set[int]
     tickets: list[Ticket]
     last: Ticket | Refund | None
+    gauge: Gauge | None
     head: Link | None
     cons: Cons | None
     history: list[Cons]
@@ -96,6 +108,7 @@ class Bank(Machine):
         self.tags = set(range(300))
         self.tickets = [Ticket(1), Ticket(2)]
         self.head = Link(1, Link(2))
+        self.gauge = Gauge()
         self.alarm(5, self.ring, 0)
 
     @command
@@ -198,6 +211,8 @@ CHANGES = [
     "self.last = Refund(1)",
     "self.cons = Cons(1, Cons(2, Cons(3)))",
     "self.cons = Cons(1, Cons(2, Cons(4)))",
+    "self.gauge.level = 1",
+    "self.gauge.level = 2",
     "self.note.stars = 1",
     "vars(self.note)['stars'] = 2",
     "self.alarm(1, self.ring, 1)",
@@ -211,6 +226,7 @@ SAME = [
     ("pass", "self.total += 1; self.total -= 1"),
     ("pass", "self.size = Size.S; self.price = Decimal(0)"),
     ("pass", "self.note.model_dump()"),
+    ("pass", "vars(self.gauge)"),
     ("pass", "Account().cents = 5"),
     ("self.total = 1; self.other = 2", "self.other = 2; self.total = 5; self.total = 1"),
     ("self.owner = 'ann'", "self.owner = Word.ann"),

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 EVERY_S = 1.0
 SESSION_WARNING_RATIO = 0.9  # warn when this fraction of the session limit is in use
-CODE_DIGITS = 8  # of a fingerprint; --json has all of them
+CODE_DIGITS = 8  # of a release's code; --json has all of them
 _PROBLEMS = {
     "stuck": "makes no progress",
     "has_lost": "has lost data that it had acknowledged",

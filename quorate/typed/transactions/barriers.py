@@ -58,9 +58,12 @@ def earlier_values(journal: Journal, record: Any, steps: list[Step]) -> dict[str
     fields = _barriers[type(record)]._fields
     _, saved = journal.records.get(id(record), (None, None))
     values = {} if saved is None else dict(zip(fields, saved, strict=True))
+    is_hidden = any(value is ABSENT for value in values.values())
     for undo, _, name, old in reversed(steps):
         if undo in (_set, set_in_model) and name in fields:
             values[name] = old
+        elif undo is _put_back_attributes and is_hidden and old == vars(record):
+            return {}  # its accessors keep the fields under other names, and it has only been read
     return values
 
 
