@@ -1,4 +1,4 @@
-"""No edit loses a pending alarm: the class is refused, or its replay sets the alarm again."""
+"""No edit loses a pending alarm: the class is refused, whether it reads a snapshot or replays the log."""
 
 import pytest
 
@@ -31,7 +31,8 @@ EDITS = {
 def test_pending_alarm_survives_an_edit_of_its_method(tmp_path, edit, crashes, no_idle_snapshots):
     host = Host(tmp_path)
     host.run(TIMER, lambda calls: calls.start(), crashes)
-    if not crashes:
-        with pytest.raises(QuorateError, match=r"\bring\b"):
-            host.run(EDITS[edit])
-    assert host.run(EDITS[edit] if crashes else TIMER, lambda calls: calls.start())
+
+    with pytest.raises(QuorateError, match="the effect of start" if crashes else r"\bring\b"):
+        host.run(EDITS[edit])
+
+    assert host.run(TIMER, lambda calls: calls.start())
