@@ -1,5 +1,7 @@
 """Wider types, other defaults and reverts deploy in one release, and change no stored value."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from quorate import NeedsVersion, SchemaDiffers
@@ -105,6 +107,14 @@ def test_wider_argument_waits_for_all_replicas(narrow, wide, old_value, new_valu
 def test_argument_that_earlier_calls_would_not_fit_is_refused(before, after):
     with pytest.raises(SchemaDiffers, match="keep its type"):
         Rollout(TYPES + ECHOING.format(before)).start(TYPES + ECHOING.format(after))
+
+
+@pytest.mark.parametrize("wide", ["Annotated[list[int] | None, {}]", "Annotated[list[int | None], {}]"])
+def test_wider_argument_is_described_with_its_bounds_while_it_waits(wide):
+    source = "from pydantic import Field\n" + ECHOING.replace("-> {0}", "-> None").replace("return value", "pass")
+    new = Rollout(source.format("list[int]")).start(source.format(wide.format("Field(max_length=4321)")))
+
+    assert "4321" in str(unpack(new.read(DESCRIBE)))
 
 
 def test_literal_in_a_union_gets_its_new_values_as_another_alternative():
@@ -229,3 +239,38 @@ def test_addition_without_data_can_change_its_type():
     rollout.deploy(shop("extra: list[int]"))
 
     assert rollout.deploy(shop("extra: str = 'a'")).extra == "a"
+
+
+def test_addition_without_data_can_narrow_its_type():
+    rollout = Rollout(shop())
+    rollout.deploy(shop("extra: int | None = 0"))
+
+    assert rollout.deploy(shop("extra: int = 0")).extra == 0
+
+
+@pytest.mark.parametrize(("annotation", "has_empty_value"), [("int", True), ("Card | None", True), ("Card", False)])
+def test_required_field_of_a_record_can_be_dropped_if_a_rollback_could_fill_it(annotation, has_empty_value):
+    source = TYPES + "@dataclass\nclass Order:\n    size: int\n    {}\nclass Shop(Machine{}):\n    orders: list[Order]"
+    rollout = Rollout(source.format(f"extra: {annotation}", ""))
+
+    with nullcontext() if has_empty_value else pytest.raises(SchemaDiffers, match="give it a default"):
+        rollout.start(source.format("", ", drops=['Order.extra']"))
+
+
+def test_version_of_an_addition_cannot_change():
+    first = shop("version = 2", "@command", "def lend(self, days: Annotated[int, Since(2)] = 30) -> None: pass")
+
+    with pytest.raises(SchemaDiffers, match="was added in version 2, but the class now says version 3"):
+        Rollout(first).start(first.replace("Since(2)", "Since(3)").replace("version = 2", "version = 3"))
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "problem"),
+    [(("Card", "Card"), ("Card", "Bare"), "missing in only some"), (("Card", "Bare"), ("Card", "Card"), "new in only")],
+)
+def test_record_that_is_split_or_merged_must_have_the_same_fields_everywhere(before, after, problem):
+    def source(types):
+        return "@dataclass\nclass Bare: pass\n" + shop("one: list[{}]", "other: list[{}]").format(*types)
+
+    with pytest.raises(SchemaDiffers, match=problem):
+        Rollout(source(before)).start(source(after))

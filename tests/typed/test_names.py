@@ -95,6 +95,7 @@ INCIDENTALS = [
     "X = logging.getLogger('«a¦b»'), threading.Lock(), os.environ, object()",
     "class C(pydantic.BaseModel): a: int\nX = pydantic.TypeAdapter(list[C])",
     "X = «None¦object()»",
+    "class «A¦B»(datetime.tzinfo):\n def utcoffset(self, _): pass\nX = datetime.time(tzinfo=«A¦B»())",
     "X = «[]¦[print]»",
     "X = «{}¦{'a': print}»",
     "X = «set()¦{print}»",
