@@ -70,7 +70,7 @@ def _simulation(seed, family="cluster"):
 
 
 @contextmanager
-def _cpu_limit(seconds):
+def cpu_limit(seconds):
     signal.signal(signal.SIGPROF, _give_up)
     signal.setitimer(signal.ITIMER_PROF, seconds, 1)  # again and again: an actor may swallow the first one
     try:
@@ -80,7 +80,7 @@ def _cpu_limit(seconds):
 
 
 def _violation(seed, timeout_s, family="cluster"):
-    with _cpu_limit(timeout_s):
+    with cpu_limit(timeout_s):
         return _simulation(seed, family).run().violation
 
 

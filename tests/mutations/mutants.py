@@ -3,9 +3,11 @@
     python -m tests.mutations.mutants 7              hunt sample 7, or resume that hunt
     python -m tests.mutations.mutants 7 --survivors  hunt its survivors again, with today's simulator
     python -m tests.mutations.mutants 7 12 31        hunt two of its mutants again
+    python -m tests.mutations.mutants 7 --guards     sample 7 of the guards of a deploy, which tests hunt too
 
-Each mutant gets seeds 0 to 39. Unlike a planted bug, it counts as caught by any failure, a crash or an endless run
-included. A sample depends on its seed and on the source, so it is saved in `samples/`, with the results.
+Each mutant gets seeds 0 to 39, or the tests in `guards.py`. Unlike a planted bug, it counts as caught by any failure, a
+crash or an endless run included. A sample depends on its seed and on the source, so it is saved in `samples/`, with the
+results.
 """
 
 import argparse
@@ -18,8 +20,8 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from quorate.system.atomic_file import replacing
 from tests import logic
+from tests.mutations import guards
 from tests.mutations.operators import mutated, probed, sites
 from tests.mutations.run import ask_hunter
 from tests.support.arguments import at_least
@@ -38,7 +40,7 @@ class Mutant:
     """A change of one file, and what became of it.
 
     Attributes:
-        first: the seed that caught it and the broken promise, or why none did. Only this result is unbiased.
+        first: the test, or the seed and the promise, that caught it, or why none did. Only this result is unbiased.
         latest: the same for the last hunt, if there has been another.
         equivalent: why nobody could observe the change, if so. This is written by whoever has read the code.
     """
@@ -65,10 +67,14 @@ def _changes(file):
     return sites(ast.parse(logic.source(file))) if (logic.ROOT / file).exists() else {}
 
 
-def draw(seed, count):
+def draw(seed, count, files):
     """Return mutants, of which each is equally likely."""
-    population = [(file, change) for file in logic.files() for change in _changes(file)]
+    population = [(file, change) for file in files for change in _changes(file)]
     return [Mutant(number, *each) for number, each in enumerate(random.Random(seed).sample(population, count))]
+
+
+def _limit_s(usual_s):
+    return ENDLESS_FACTOR * usual_s + ENDLESS_MARGIN_S
 
 
 def survey(mutants, family, seeds):
@@ -85,7 +91,7 @@ def survey(mutants, family, seeds):
         if failure := run["failure"]:
             sys.exit(f"A {family} run fails without a mutant, so fix that first: {failure}")
         for number in run["probes"]:
-            reaching[number].append((run["seed"], ENDLESS_FACTOR * run["seconds"] + ENDLESS_MARGIN_S))
+            reaching[number].append((run["seed"], _limit_s(run["seconds"])))
     return reaching
 
 
@@ -98,19 +104,48 @@ def hunt(mutant, limits):
     return ask_hunter("first_failure", edits, logic.family_of(mutant.file), limits) or SURVIVES
 
 
-def hunt_all(mutants, seeds, jobs):
-    """Yield each mutant with its result, as soon as that is known."""
+def seed_hunt(mutants, pool):
+    """Survey the seeds, and return a function that hunts one of these mutants."""
     families = {}
     for mutant in mutants:
+        families.setdefault(logic.family_of(mutant.file), []).append(mutant)
+    surveys = pool.map(lambda family: survey(families[family], family, SEEDS), families)
+    reaching = {number: limits for each in surveys for number, limits in each.items()}
+    return lambda mutant: hunt(mutant, reaching[mutant.number])
+
+
+def guard_hunt(mutants, pool):
+    """Like `seed_hunt`, with the tests of the guards."""
+    surveyed = guards.Survey()
+    surveyed.complete(guards.TESTS, pool)
+
+    def hunt_with_tests(mutant):
+        limits = [(test, _limit_s(seconds)) for test, seconds in surveyed.tests_for(mutant.file, mutant.change)]
+        if not limits:
+            return UNREACHED
+        sources = {mutant.file: mutated(logic.source(mutant.file), mutant.change)}
+        while test := guards.ask("first_failure", sources, limits, guards.CAP_S):
+            if guards.ask("first_failure", sources, [each for each in limits if each[0] == test], guards.CAP_S):
+                return test
+            print(f"Passed over, since it does not fail again by itself: {test}", flush=True)
+            limits = [each for each in limits if each[0] != test]
+        return SURVIVES
+
+    return hunt_with_tests
+
+
+def hunt_all(mutants, prepare, jobs):
+    """Yield each mutant with its result, as soon as that is known."""
+    present = []
+    for mutant in mutants:
         if mutant.change in _changes(mutant.file):
-            families.setdefault(logic.family_of(mutant.file), []).append(mutant)
+            present.append(mutant)
         else:
             yield mutant, GONE
     pool = ThreadPoolExecutor(jobs)
     try:
-        surveys = pool.map(lambda family: survey(families[family], family, seeds), families)
-        reaching = {number: limits for each in surveys for number, limits in each.items()}
-        hunts = {pool.submit(hunt, each, reaching[each.number]): each for each in mutants if each.number in reaching}
+        hunt_one = prepare(present, pool)
+        hunts = {pool.submit(hunt_one, each): each for each in present}
         for done in as_completed(hunts):
             yield hunts[done], done.result()
     finally:
@@ -122,6 +157,8 @@ def load(path):
 
 
 def save(path, sample):
+    from quorate.system.atomic_file import replacing  # every hunter imports this module, and must not have the product
+
     lines = [json.dumps({key: value for key, value in asdict(each).items() if value != ""}) for each in sample]
     path.parent.mkdir(exist_ok=True)
     with replacing(path) as file:
@@ -129,7 +166,7 @@ def save(path, sample):
 
 
 def _is_catch(outcome):
-    return outcome.startswith("seed")
+    return outcome.startswith(("seed", "tests/"))
 
 
 def summary(sample):
@@ -148,11 +185,13 @@ def main(arguments=None):
     parser.add_argument("seed", type=int, help="the seed of the sample")
     parser.add_argument("numbers", type=int, nargs="*", help="only these mutants")
     parser.add_argument("--survivors", action="store_true", help="only those that are neither caught nor equivalent")
+    parser.add_argument("--guards", action="store_true", help="a sample of typed/safety and typed/releases")
     parser.add_argument("--count", type=at_least(1), default=300, help="the size of a new sample (default 300)")
     parser.add_argument("--jobs", type=at_least(1), default=os.cpu_count(), help="how many processes to run at once")
     options = parser.parse_args(arguments)
-    path = SAMPLES / f"{options.seed}.jsonl"
-    sample = load(path) if path.exists() else draw(options.seed, options.count)
+    path = SAMPLES / (f"guards-{options.seed}.jsonl" if options.guards else f"{options.seed}.jsonl")
+    files, prepare = (guards.FILES, guard_hunt) if options.guards else (logic.files(), seed_hunt)
+    sample = load(path) if path.exists() else draw(options.seed, options.count, files)
     if unknown := set(options.numbers) - {each.number for each in sample}:
         parser.error(f"sample {options.seed} has no mutant {min(unknown)}; its last is {sample[-1].number}")
     if options.numbers:
@@ -161,10 +200,10 @@ def main(arguments=None):
         chosen = [each for each in sample if each.outcome in (SURVIVES, UNREACHED) and not each.equivalent]
     else:
         chosen = [each for each in sample if not each.first]
-    print(f"Mutants to hunt: {len(chosen)}. First, the seeds run without any, for a few minutes.", flush=True)
-    for mutant, result in hunt_all(chosen, SEEDS, options.jobs):
+    print(f"Mutants to hunt: {len(chosen)}. First comes a survey without any, for a few minutes.", flush=True)
+    for mutant, result in hunt_all(chosen, prepare, options.jobs):
         print(f"{mutant.number:3} {mutant.file}: {mutant.change}\n      {result[:200]}", flush=True)
-        mutant.note(result.partition(":")[0])
+        mutant.note(result.partition(": ")[0])
         save(path, sample)
     print(summary(sample))
 

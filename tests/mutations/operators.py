@@ -2,7 +2,7 @@
 
 import ast
 import copy
-from collections import Counter
+from collections import Counter, defaultdict
 from typing import NamedTuple
 
 PAIRS = (ast.Lt, ast.GtE), (ast.Gt, ast.LtE), (ast.Eq, ast.NotEq), (ast.Is, ast.IsNot), (ast.In, ast.NotIn)
@@ -74,9 +74,10 @@ def probed(source, names):
     """Return source that behaves the same, but calls `__probe__(number)` at each site of {number: name}."""
     tree = ast.parse(source)
     found = sites(tree)
+    numbers = defaultdict(list)
     for number, name in names.items():
-        _Prober(found[name].trigger, number).visit(tree)
-    return ast.unparse(tree)
+        numbers[found[name].trigger].append(number)
+    return ast.unparse(_Prober(numbers).visit(tree))
 
 
 def probe(number, code):
@@ -86,11 +87,11 @@ def probe(number, code):
 
 
 class _Prober(ast.NodeTransformer):
-    def __init__(self, trigger, number):
-        self._trigger = trigger
-        self._number = number
+    def __init__(self, numbers):
+        self._numbers = numbers  # by trigger
 
     def visit(self, node):
-        if node is not self._trigger:
-            return self.generic_visit(node)
-        return probe(self._number, [node] if isinstance(node, ast.stmt) else node)
+        code = self.generic_visit(node)
+        for number in self._numbers.get(node, ()):
+            code = probe(number, [code] if isinstance(code, ast.stmt) else code)
+        return code

@@ -143,11 +143,11 @@ def _require_clean(seed: int) -> None:
         raise DirtySeedError(f"Seed {seed} fails without a planted bug; fix that first: {message}")
 
 
-def ask_hunter(*request: object):
-    """Call a function of `hunter.py` in a process of its own."""
-    ran = run_module(ROOT, "tests.mutations.hunter", [json.dumps(request)], HUNT_TIMEOUT_S)
+def ask_hunter(*request: object, module: str = "tests.mutations.hunter"):
+    """Call a function of `hunter.py`, or of a module like it, in a process of its own."""
+    ran = run_module(ROOT, module, [json.dumps(request)], HUNT_TIMEOUT_S)
     if ran.returncode:
-        raise RuntimeError(f"the hunter failed on {request!r}:\n{ran.stderr}")
+        raise RuntimeError(f"the hunter failed on {request!r:.500}:\n{ran.stderr}")
     return json.loads(ran.stdout)
 
 

@@ -4,7 +4,7 @@ import ast
 
 import pytest
 
-from tests.mutations import mutants
+from tests.mutations import guards, mutants
 from tests.mutations.mutants import Mutant
 from tests.mutations.operators import mutated, probed, sites
 
@@ -48,3 +48,20 @@ def test_hunt_resumes_and_keeps_first_results(tmp_path, monkeypatch, capsys):
 
     mutants.main(["1", "--survivors"])
     assert capsys.readouterr().out.endswith("Caught at first: 0 of 2. Caught by now: 1 of 1.\n")
+
+
+@pytest.mark.long
+def test_guard_is_hunted_with_the_tests_that_reach_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(mutants, "SAMPLES", tmp_path)
+    monkeypatch.setattr(guards, "SURVEYS", tmp_path)
+    monkeypatch.setattr(guards, "TESTS", ["tests/typed/test_notebook.py"])
+    changes = [
+        ("quorate/typed/safety/notebook.py", "Notebook.forget_state: self._frames = [] -> pass"),
+        ("quorate/typed/safety/spares.py", "isolate: spare.typed.silence() -> pass"),
+    ]
+    mutants.save(tmp_path / "guards-1.jsonl", [Mutant(number, *each) for number, each in enumerate(changes)])
+
+    mutants.main(["1", "--guards"])
+
+    outcomes = [each.outcome for each in mutants.load(tmp_path / "guards-1.jsonl")]
+    assert outcomes == ["tests/typed/test_notebook.py::test_wrong_state_leaves_only_the_schema", "unreached"]
