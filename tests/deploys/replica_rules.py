@@ -98,7 +98,7 @@ class ReplicaRules:
         last, times_ms = self._sent.get((receiver, note.kind), (None, ()))
         times_ms = [each for each in times_ms if last == content and each > node.now - self._timeout_ms]
         self._sent[receiver, note.kind] = content, [*times_ms, node.now]
-        self._forbid(len(times_ms) > MAX_REPEATS, "keeps repeating a note")
+        self._forbid(len(times_ms) > MAX_REPEATS, f"keeps repeating a note of kind {note.kind}")
         if note.kind == REPORT:
             self._forbid(self._release.trust.is_authoritative and self._plan == NO_PLAN, "reports outside a rollout")
             self._check_report(decode_report(note.content))

@@ -12,7 +12,7 @@ from quorate.typed.releases.entries import Seal, Switch, backwards
 from quorate.typed.replica import Replica
 from tests.deploys.bank import BANK, DOUBLED, HARMLESS
 from tests.deploys.scripted_bank import new_bank, slow_down
-from tests.deploys.test_large_states import spy_on
+from tests.support.spies import spy_on
 
 pytestmark = [pytest.mark.contract("T5"), pytest.mark.usefixtures("no_idle_snapshots")]
 

@@ -22,6 +22,7 @@ from quorate.typed.safety.in_force import SchemaInForce
 from quorate.typed.safety.replica_copy import ReplicaCopy
 from tests.deploys.bank import BANK, DOUBLED, HARMLESS, compiled
 from tests.deploys.scripted_bank import new_bank, slow_down
+from tests.support.spies import spy_on
 from tests.workers.scripts import result, start
 
 pytestmark = pytest.mark.contract("N11", "T5")
@@ -34,19 +35,6 @@ MIGRATE = """
     def migrate(self, before):
         self.total += sum(1000 // each.size for each in self.payments)
 """
-
-
-def spy_on(monkeypatch, owner, name, note):
-    """Return a list that gets what `note` makes of the arguments of each call."""
-    notes = []
-    original = getattr(owner, name)
-
-    def spy(*args, **kwargs):
-        notes.append(note(*args))
-        return original(*args, **kwargs)
-
-    monkeypatch.setattr(owner, name, spy)
-    return notes
 
 
 def blocking_caller(*_):

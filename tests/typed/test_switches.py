@@ -569,7 +569,7 @@ def test_switch_completes_under_writes_although_each_snapshot_costs_a_leader_its
         cluster.slow_snapshots(id, 3 * cluster.election_timeout_ms // 2)
 
     shop.start(release, "n2")
-    for _ in range(150):
+    for _ in range(250):  # two snapshots outlast the first fence, so this covers the pause and the second
         if cluster.leader() is not None:
             cluster.propose(payload=shop.machine("n1")._typed.calls["tip"].encode((1,), {}))
         cluster.run(100)

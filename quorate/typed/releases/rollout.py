@@ -106,6 +106,7 @@ class Rollout:
         self._sent: tuple[int, str | None, Report] | None = None  # with the term and the leader
         self._due_ms: int | None = 0  # of the next periodic step; None outside a rollout
         self._differences = Differences(self._release.own)
+        self._ask_ms = 0  # when to repeat a question about them
         self._first_switch_term = 0  # in which this leader has proposed it
         self._is_leaving = False
         self._fitness = Fitness(node, guard.typed, guard.migration)
@@ -236,16 +237,17 @@ class Rollout:
             return self._differences.by_code.get(code, [])
         return self._differences.by_code.get(release.code, []) if code == release.own_code else []
 
-    def _ask_for_differences(self) -> None:
+    def _ask_for_differences(self, now: int) -> None:
         release = self._release
         plan = self._current_plan()
-        if self._node.configuration.feature_level < TRANSACTION_LEVEL:
+        if self._node.configuration.feature_level < TRANSACTION_LEVEL or now < self._ask_ms:
             return
         others = {id: code for id, code, _ in plan.others}
         holders = {id: release.code for id in plan.sources if id not in others}
         for id, code in (holders if release.is_foreign else others).items():
             if code not in self._differences.by_code:
                 self._send(id, WHICH_PARTS, self._differences.question())
+                self._ask_ms = now + self._node.config.election_timeout_ms
 
     def _waits_for(self, plan: Plan) -> str | None:
         if plan.others:
@@ -354,7 +356,7 @@ class Rollout:
         is_due = self._due_ms is not None and self._due_ms <= now
         if is_due:
             self._due_ms = now + max(1, node.config.election_timeout_ms // SENDS_PER_TIMEOUT)
-            self._ask_for_differences()
+            self._ask_for_differences(now)
         if self._owes_first_switch():
             with suppress(ProposalRefused):
                 node.propose(self._typed.switch_command(), now)

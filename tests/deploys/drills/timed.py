@@ -260,7 +260,7 @@ class Successions(TimedDrills):
             raise TypeError("a field holds a value of another type")
 
         heir.host.failing_snapshots = 1.0
-        with patch.object(heir.host.replay.typed.inner, "trial", unreadable), self._losing(ReleaseNote, heir):
+        with patch.object(heir.host.replay.typed.inner, "digested", unreadable), self._losing(ReleaseNote, heir):
             self._call("tip")
             self._depose(holder, heir)
             self._await_fence(timeouts=2.5)
