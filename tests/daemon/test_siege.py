@@ -249,7 +249,7 @@ def test_peer_without_a_valid_key_is_rejected(tmp_path, closing):
     for daemon in daemons:
         for reason in (HANDSHAKE, UNKNOWN_KEY, ROLE, SENDER):
             until(lambda daemon=daemon, reason=reason: refused(daemon).get(reason), reason)
-            assert f": {reason}" in daemon.logged
+            until(lambda daemon=daemon, reason=reason: f": {reason}" in daemon.logged, reason)  # a thread writes it
 
     ann = besieged.client("ann")
     with pytest.raises(Unauthorized):

@@ -386,11 +386,13 @@ def test_replica_asks_the_other_side_how_their_names_differ_until_it_knows(repli
     rollout = replica.become(f"no-holder {situation}", sources=("n1", "n2"))
     sent = []
     rollout._send = lambda member, kind, content: sent.append(member)
-    rollout._ask_for_differences()
+    timeout_ms = rollout._node.config.election_timeout_ms
+    for now in 0, timeout_ms - 1, timeout_ms:
+        rollout._ask_for_differences(now)
     monkeypatch.setattr(rollout._differences, "by_code", {OTHER[1]: ["a"], replica.guards.typed.release.code: ["b"]})
-    rollout._ask_for_differences()
+    rollout._ask_for_differences(2 * timeout_ms)
 
-    assert sent == asked
+    assert sent == 2 * asked
     assert rollout._differs_in(OTHER[1]) == ([] if situation else ["a"])
 
 
