@@ -27,7 +27,7 @@ Read in this order:
     switching.py   the leader's part: when to switch, to which code, and from whose state
     rollout.py     every replica's part: reporting, fetching a state, and readiness
     fitness.py     whether a release can take the state over
-    evidence.py    the checksums against which a provisional replica checks its results
+    evidence.py    the checksums against which a provisional replica checks its results and effects
     healing.py     how a holder recovers after it has diverged from the majority
 
 The core moves the snapshots (`raft/members/state_transfer.py`), and guards reads (`raft/driver/certain_reads.py`).

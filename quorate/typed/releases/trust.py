@@ -6,7 +6,7 @@
 | Certain                | a `Switch` names its code                                 | Authoritative |
 | Certain                | its class runs a command, an alarm or a migration         | Provisional   |
 | any but Contradicted   | it differs from a `Seal`, which does not show it is wrong | Lost          |
-| Lost                   | a `Switch` makes the replay permanent that it differs from| Contradicted  |
+| Lost                   | it differs from an adopted replay, and a `Switch` follows | Contradicted  |
 | any                    | a record, a `Seal` or a majority shows that it is wrong   | Contradicted  |
 | Authoritative          | its own replay contradicts its own records                | Vetoing       |
 | any                    | it restores a snapshot, or matches a `Seal` that binds it | Certain       |

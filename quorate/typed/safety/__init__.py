@@ -7,8 +7,8 @@ Either can change the state without an error. From feature level 7 on, the log t
 
 1. The *schema* holds what a class declares: commands, fields, types and defaults. It is replicated state, so all
    members read an entry alike, and an addition takes effect at one index. A class that does not fit it is refused.
-2. The schema says nothing of what a method does. So a member *notes* a checksum of each result, and after a restart
-   it gives up a replay that contradicts its notes: it fetches the state of the code in force, or else is refused.
+2. The schema says nothing of what a method does. So a member *notes* a checksum of each result and each effect. After
+   a restart it gives up a replay that contradicts its notes: it fetches the state of the code in force, or is refused.
 3. Notes cover only a member's own past. So the members also compare *checksums* of their fields.
 
 A refused class has changed nothing, so the previous release still starts. Read in this order:
