@@ -19,6 +19,7 @@ from quorate.transport_sim.workloads.vault import draw_command, draw_query
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import LATEST
+from quorate.typed.releases.entries import decode
 from quorate.typed.snapshots import UnreadableField
 from tests.deploys.designs import ALARM_MS
 from tests.deploys.edits import BEHAVIOUR, DECLARED, SAFE, UNDECLARED, Edit, Editor
@@ -70,7 +71,11 @@ class Deploys(Workload):
         self.absent = None  # a member that is down on purpose
         self.previous = None  # the design to which a rollback may return
         self.model = Model(self.design)
-        self.switches = []  # those that the model has yet to make: the number of earlier commands, and the design
+        # Those that the model has yet to make: the number of earlier commands, the design, and `unchecked_after`.
+        self.switches = []
+        self.answered = 0  # the position of the last command that has got an answer
+        self.recorded = 0  # of the last one whose record must have survived the latest stop
+        self.unchecked_after = inf  # of the last one that the latest seal has not left to other code without a record
         self.commit_index = 0
         self.is_old = bool(service.plan.programs)
         self.has_schema = False
@@ -103,10 +108,15 @@ class Deploys(Workload):
         log = site.host.node.log
         for index in range(self.commit_index + 1, log.commit_index + 1):
             self.commit_index = index
-            if step_of(entry := log.entry(index)) == "switch":
-                position = self.service.cluster.checker._log.commands_at[index]
+            positions = self.service.cluster.checker._log.commands_at
+            step = step_of(entry := log.entry(index))
+            if step == "seal":
+                seal = decode(entry.data[1:])
+                self.unchecked_after = max(self.recorded, positions[seal.base_index]) if seal.replayed_by else inf
+            elif step == "switch":
                 named = [design for design, names in self.designs.items() if is_named_by(entry, names["Ledger"])]
-                self.switches += [(position, design) for design in named]
+                self.switches += [(positions[index], design, self.unchecked_after) for design in named]
+                self.unchecked_after = inf
         if self.is_deploying and CONTRADICTED in (reason := self._why_not_ready(site.host.id)):
             self.refusals.setdefault(site.host.id, ReplayDiffers.received(reason, {}))  # it stays up
 
@@ -314,14 +324,16 @@ class Deploys(Workload):
                         error = refusal
                         continue
                     self._switch_before(position)
+                    self.answered = position
                     result = by_id(design.columns, result) if call.command == "insert" else result
-                    if result != (implied := self.model.apply(call)):
+                    if result != (implied := self.model.apply(call, position)):
                         raise InvariantError("T4", f"{command} returns {result}, but earlier answers imply {implied}")
         return error
 
     def _switch_before(self, position):
         while self.switches and self.switches[0][0] < position:
-            _, design = self.switches.pop(0)
+            _, design, unchecked_after = self.switches.pop(0)
+            self.model.replay(design, unchecked_after)
             self.model.switch(design)
 
     def _flush(self):
@@ -431,6 +443,7 @@ class Deploys(Workload):
 
     def _stop(self, id, how):
         site = self.service.sites[id]
+        self.recorded = 0 if how == POWER_LOSS else self.answered
         if how == POWER_LOSS:
             site.lose_power()
         elif how != RELOADED:

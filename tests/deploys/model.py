@@ -35,7 +35,14 @@ class Model:
         self.rung = 0
         self.touched = set()
         self.aside = set()
+        self.writes = []  # the call's position, the values or the row, the id, and the amount
         self.switch(design)
+
+    def replay(self, design, position):
+        """Let other code run the calls after a position, which have no records. It writes only what it has (T5)."""
+        for at, owner, id, amount in self.writes:
+            if at > position and id not in design.stored:
+                owner[id] -= amount
 
     def switch(self, design):
         """Put a design in force. Its new fields and columns begin at their defaults."""
@@ -58,7 +65,7 @@ class Model:
     def holds_data(self, part):
         return any(owner.get(part.id, part.default) != part.default for owner in (self.values, *self.rows))
 
-    def apply(self, call):
+    def apply(self, call, position):
         """Apply a call that was not refused, and return its result."""
         design = self.design
         columns = {part.id: part.default for part in design.columns}
@@ -83,7 +90,9 @@ class Model:
             self.touched.add(step.target)
             for owner in (self.values, *self.rows[-1:]):
                 if step.target in owner:
-                    owner[step.target] += step.factor * amounts[step.argument]
+                    amount = step.factor * amounts[step.argument]
+                    owner[step.target] += amount
+                    self.writes.append((position, owner, step.target, amount))
         return self.values[command.result]
 
     def check(self, design, machine):
