@@ -322,7 +322,10 @@ class ReplayDiffers(FatalError):
                 "zone, or it depends on the real time or on chance; start this release in its earlier environment"
             )
         elif wanted:
-            cause = f"the code of {machine} has changed, and {change}; start the release that wrote it, {wanted}"
+            cause = (
+                f"the files, packages, constants or label of {machine} have changed, and {change}; start the release "
+                f"that wrote it, {wanted}"
+            )
         else:
             cause = f"{machine} or something that it uses has changed, and {change}; start the release that wrote it"
         if unsaveable and has_code_changed:

@@ -596,6 +596,20 @@ def test_previous_release_on_one_member_recovers_a_refused_deploy(shop):
     assert shop.call("pay", 100) == 268
 
 
+def test_refusal_names_the_members_that_a_corrected_release_waits_for(shop):
+    assert shop.call("pay", 100) == 180
+    shop.cluster.run(100)  # the followers record it too
+    shop.start(DEARER, *ALL)
+    shop.cluster.run_until(lambda: shop.why_not_ready("n1").endswith("The replay differs on n1, n2, n3"))
+
+    shop.start(REFACTORED, "n1")
+    shop.cluster.run_until(lambda: shop.why_not_ready("n1").endswith("The replay differs on n2, n3"))
+
+    shop.start(REFACTORED, "n2", "n3")
+    shop.wait_ready(*ALL)
+    assert shop.call("pay", 100) == 270
+
+
 def test_rollout_that_stays_mixed_warns(shop, monkeypatch):
     monkeypatch.setattr(rollout, "MIXED_WARNING_MS", 4000)
     with captured_log() as lines:

@@ -13,6 +13,7 @@ from quorate.typed.releases.phases import Marked, Sealed, Switched
 from quorate.typed.releases.reports import NO_PLAN, AtFence, Plan, Report
 from quorate.typed.releases.switching import MARK_MS, MAX_TRANSFERS, Switching
 from quorate.typed.releases.trust import Provisional
+from tests.support.logs import captured_log
 from tests.typed.rollouts import new_shop
 
 pytestmark = pytest.mark.contract("T5")
@@ -365,6 +366,15 @@ def test_evidence_of_a_third_replica_refuses_a_replay(shop, code, theirs, stays,
     plan = leader.step()
 
     assert (bool(plan.refusal), bool(plan.seal_index)) == (is_refused, not is_refused)
+
+
+def test_accepted_loss_is_logged(shop):
+    leader = replaying(shop)
+    leader.fence(n1=at_fence(**OBJECTION, accepts_loss=True), n2=at_fence(), n3=at_fence())
+    with captured_log() as lines:
+        assert leader.step().seal_index
+
+    assert "ERROR replaying entry 5 changes the result of pay in Shop; accept-changes allows it" in "".join(lines)
 
 
 def test_refusal_names_a_command_outlasts_the_timeout_and_dismisses_those_that_leave(shop):

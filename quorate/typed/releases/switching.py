@@ -394,10 +394,10 @@ class Switching:
             self.phase = Sealed(fence, seal_index)
         if seal_index and seal.replayed_by:
             logger.warning(
-                "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them, "
-                "and has matched every record within reach. An entry may have changed if a power failure has lost its "
-                "record, or only an absent member has that. During a deploy, stop members with close(), for example "
-                "from a SIGTERM handler, so that only calls that got no answer are replayed",
+                "no member has the code of {} that was in force for entries {} to {}, so other code has replayed them. "
+                "An entry may have changed unnoticed if a power failure has lost its record, or only an absent member "
+                "has that. During a deploy, stop members with close(), for example from a SIGTERM handler, so that "
+                "only calls that got no answer are replayed",
                 self._machine,
                 seal.base_index + 1,
                 seal.mark_index,
@@ -414,15 +414,21 @@ class Switching:
             ReplayDiffers: there is none, and no other replica could bring the code in force back.
         """
         base_index = max(each.base_index for each in states.values())
-        found: list[Contradiction] = []
-        for id in [id for id, each in states.items() if each.base_index == base_index]:
-            found = self._objections(self.reports[id].code, states[id])
-            if not found or any(each.accepts_loss for each in states.values()):
-                return id
-        error = self._replay_differs(*min(found, key=lambda each: each.what.startswith("its")))  # prefer a name
+        shortest = [id for id, each in states.items() if each.base_index == base_index]
+        found = {id: self._objections(self.reports[id].code, states[id]) for id in shortest}
+        best = min(found, key=lambda id: bool(found[id]))
+        if not found[best]:
+            return best
+        index, what = min(found[best], key=lambda each: each.what.startswith("its"))  # prefer a name
+        if any(each.accepts_loss for each in states.values()):
+            logger.error("replaying entry {} changes {} in {}; accept-changes allows it", index, what, self._machine)
+            return best
+        error = self._replay_differs(index, what)
         if not other_replicas(self._node):
             raise error
-        self._refusal = str(error)
+        codes = {code for code, replay in self._evidence.values() if replay.contradiction}
+        differing = ", ".join(id for id in sorted(states) if self.reports[id].code in codes)
+        self._refusal = f"{error}. The replay differs on {differing}" if differing else str(error)
         return None
 
     def _objections(self, code: bytes, replay: AtFence) -> list[Contradiction]:

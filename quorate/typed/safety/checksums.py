@@ -30,8 +30,8 @@ RESULT_BITS = 32  # the low part of an outcome's checksum; the rest is its effec
 
 _KEEPS_VOTING = (
     "{} has diverged from the leader's replica as of entry {}, in {}, and no majority agrees on either; this member "
-    "keeps voting, but is not ready; make the machine deterministic, and replace this member to give it the leader's "
-    "state: see Diverged replicas in docs/runbook.md"
+    "keeps voting, but is not ready; give all replicas the same settings and files, or make the machine "
+    "deterministic, and replace this member to give it the leader's state: see Diverged replicas in docs/runbook.md"
 )
 
 
