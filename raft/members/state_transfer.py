@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from ..driver.snapshot_schedule import SnapshotScheduler
     from ..node import Node
 
-NOT_YET = 0  # in place of a chunk's index, while the source takes its snapshot
+NOT_YET = 0  # in place of a chunk's index, while the source takes its snapshot; with `last`, once it has deleted it
 MAX_SILENCE = 2  # of the source, in election timeouts
 
 
@@ -107,13 +107,15 @@ class StateSource:
         self._storage.read_chunk(StateChunkRequest(request.sender, request.term, snapshot, request.offset, limit_bytes))
 
     def on_chunk_read(self, read: "ChunkRead") -> None:
-        """Send a chunk, unless its snapshot has been deleted."""
+        """Send a chunk, or say that its snapshot has been deleted: the replica applies nothing while it waits."""
         node = self._node
         request = read.request
-        if read.data is not None:
+        if read.data is None:
+            chunk = StateChunk(node.id, node.term, NOT_YET, 0, 0, b"", True)
+        else:
             index = request.snapshot.index
             chunk = StateChunk(node.id, node.term, index, read.fingerprint, request.offset, read.data, read.last)
-            node.outbox.send_in_term(request.receiver, chunk)
+        node.outbox.send_in_term(request.receiver, chunk)
 
 
 class _Download:
@@ -196,15 +198,19 @@ class StateFetch:
         elif download.is_saving:
             download.due_ms = now + self._node.config.election_timeout_ms
         elif now - download.heard_ms > MAX_SILENCE * self._node.config.election_timeout_ms:
-            self.failed += 1
-            self._end()
+            self._give_up()
         elif now >= download.due_ms:
             self._ask(download, now)
 
     def on_state_chunk(self, chunk: StateChunk, now: int) -> None:
         """Keep a chunk if it is the next one, and ask for more."""
         download = self._download
-        if download is None or chunk.sender != download.source or chunk.offset != download.size_bytes:
+        if download is None or chunk.sender != download.source:
+            return
+        if chunk.index == NOT_YET and chunk.last and not download.is_complete:
+            self._give_up()
+            return
+        if chunk.offset != download.size_bytes:
             return
         if chunk.offset == 0 and chunk.index >= download.index:
             download.index = chunk.index
@@ -261,6 +267,10 @@ class StateFetch:
         node.log.start_at_snapshot(snapshot)
         node.log.applied_bytes = 0
         self._restore(snapshot)
+
+    def _give_up(self) -> None:
+        self.failed += 1
+        self._end()
 
     def _end(self) -> None:
         self._download = None

@@ -298,6 +298,22 @@ def test_transfer_that_has_failed_is_soon_tried_again(shop):
     cluster.run_until(lambda: shop.status("n3")["transfers"] == 1, timeout_ms=2000)
 
 
+def test_replica_does_not_wait_for_the_rest_of_a_snapshot_that_its_source_has_deleted():
+    with new_shop(snapshot_chunk_bytes=500, snapshot_entries=5) as shop:
+        cluster = shop.cluster
+        later_chunks = cluster.drop(StateRequest, matches=lambda request: request.offset)
+        shop.deploy(DEARER, "n3")
+        shop.call("pay", 100)
+        cluster.run_until(lambda: cluster.node("n3").log.is_held)
+        cluster.run(20)
+        for _ in range(20):
+            shop.call("tip", 100)
+
+        cluster.release(later_chunks)
+
+        cluster.run_until(lambda: not cluster.node("n3").log.is_held, timeout_ms=cluster.election_timeout_ms)
+
+
 @pytest.mark.parametrize("is_owner", [True, False], ids=["owner", "attached"])
 def test_changed_query_waits_for_a_slow_transfer_instead_of_asking_the_old_code(is_owner):
     old = compiled(SHOP)
