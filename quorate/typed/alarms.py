@@ -225,10 +225,7 @@ class Alarms(Changing):
     def _net_change(self, steps: list[Step]) -> list[list[Any]]:
         """Describe the alarms that these steps have set or cancelled."""
         timers = {alarm: self._set.get(alarm) for _, _, alarm, _ in steps}
-        return [
-            [method, [each.key if type(each) is Packed else each for each in args], timer and timer[0]]
-            for (method, args, *_), timer in timers.items()
-        ]
+        return [[alarm.method, _saved(alarm), timer and timer[0]] for alarm, timer in timers.items()]
 
     def _put(self, alarm: Alarm, timer: _Timer | None) -> None:
         if timer is None:

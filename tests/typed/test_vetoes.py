@@ -132,6 +132,23 @@ def test_edit_that_fills_a_new_field_of_a_record_starts_by_itself(shop):
     assert shop.query("n1", "revenue") == 180
 
 
+def test_rollback_replays_an_alarm_whose_record_has_an_unused_new_field(shop):
+    till = "@dataclass\nclass Till:\n    cents: int = 0\n{}\nclass Shop("
+    source = "from dataclasses import dataclass\n" + REMINDING.replace("class Shop(", till)
+    source = source.replace("self.tip, 20)", "self.empty, Till(20))")
+    source = source.replace(
+        "    @query", "    def empty(self, till: Till) -> None:\n        self.total += till.cents\n\n    @query"
+    )
+    shop.deploy(source.format(""), *ALL)
+    shop.deploy(source.format("    note: str = ''"), *ALL)
+    shop.call("later")
+    shop.cluster.run(500)
+
+    shop.deploy(source.format(""), *ALL)
+
+    assert shop.query("n1", "revenue") == 110
+
+
 @pytest.fixture
 def _short_reports(monkeypatch):
     monkeypatch.setattr(evidence, "MAX_KEPT", 2)
