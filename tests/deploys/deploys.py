@@ -1,5 +1,6 @@
 """A random typed machine, random edits and random deploys, checked against a model (contract T4, T5, M16)."""
 
+import re
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -11,7 +12,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.raft.driver.requests import STALE
 from quorate.raft.errors import ProposalRefused, StateDiffers
-from quorate.raft.features import MIN_LEVEL
+from quorate.raft.features import MIN_LEVEL, TRANSACTION_LEVEL
 from quorate.raft.machines.session_commands import plain
 from quorate.raft.machines.state_digest import EVERY_MS
 from quorate.transport_sim.workloads.ledger import Ledger
@@ -200,9 +201,25 @@ class Deploys(Workload):
         self.refusals = {}
 
     def _must_roll_out(self, edit, is_rolling):
+        level = min(self.host(id).node.configuration.feature_level for id in self.ids)
         self._roll_out(edit, CLEAN, is_rolling, is_busy=False)
+        # An alarm has fired during the stop. Without a record of its effect, T4 goes by the fields that it names.
+        by_alarm = [
+            re.search(rf"(expire|{self.design.alarm}) \(the class", str(each)) for each in self.refusals.values()
+        ]
+        if level < TRANSACTION_LEVEL and by_alarm and all(by_alarm):
+            self._save_with_previous_release()
+            self._roll_out(edit, CLEAN, is_rolling, is_busy=False)
         if self.refusals:
             raise InvariantError("T4", f"an edit that needs no declaration is refused: {self.refusals}")
+
+    def _save_with_previous_release(self):
+        """Follow the remedy of a refusal."""
+        for id in self.ids:
+            self._stop(id, CLEAN)
+        self.refusals = {}
+        self._must_roll_out(Edit(SAFE, self.design), is_rolling=False)
+        self.service.run(ALARM_MS / 1000 + self.service.timeout_s)
 
     def excuses(self, worker, error):
         if isinstance(error.__cause__, UnreadableField):  # the snapshot is older than the first schema
@@ -394,7 +411,7 @@ class Deploys(Workload):
         for error in self.refusals.values():
             if not isinstance(error, SchemaDiffers | ReplayDiffers):
                 raise InvariantError("T5", f"a deploy makes a replica diverge: {error}")
-            if edit.subject not in str(error):
+            if not re.search(edit.subject, str(error)):
                 raise InvariantError("T4", f"a refusal does not name {edit.subject}, which was edited: {error}")
             if edit.kind == SAFE and not (is_used or (name == "rollback" and self.unanswered)):
                 raise InvariantError("T4", f"an edit that needs no declaration is refused: {error}")

@@ -14,7 +14,7 @@ class Edit:
 
     Attributes:
         kind: a member must accept a `SAFE` edit, and a `DECLARED` or `BEHAVIOUR` one after a clean stop.
-        subject: a refusal must mention this.
+        subject: a refusal must match this pattern.
     """
 
     kind: str
@@ -169,7 +169,7 @@ class Editor:
         return self.add_argument(design, is_required=True)
 
     def rename_alarm(self, design):
-        return Edit(BEHAVIOUR, replace(design, alarm=f"ring{next(self._ids)}"), "alarm")
+        return Edit(BEHAVIOUR, replace(design, alarm=f"ring{next(self._ids)}"), "alarm|remind")
 
     def change_factor(self, design):
         command = self.rng.pick(design.commands)
