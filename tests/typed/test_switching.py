@@ -7,12 +7,12 @@ import pytest
 from quorate.actors.errors import ReplayDiffers
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.errors import ChangeInProgress, InvalidChange
-from quorate.typed.releases.entries import Mark, Seal, backwards
+from quorate.typed.releases.entries import Mark, Seal, backwards, encode
 from quorate.typed.releases.evidence import MAX_KEPT
 from quorate.typed.releases.phases import Marked, Sealed, Switched
 from quorate.typed.releases.reports import NO_PLAN, AtFence, Plan, Report
 from quorate.typed.releases.switching import MARK_MS, MAX_TRANSFERS, Switching
-from quorate.typed.releases.trust import Provisional
+from quorate.typed.releases.trust import Authoritative, Provisional
 from tests.support.logs import captured_log
 from tests.typed.rollouts import new_shop
 
@@ -49,10 +49,13 @@ class Leader:
         for id in ids.split():
             self.reports[id] = self.reports[id]._replace(**fields)
 
-    def step(self, after_timeouts=0):
-        if pause_ms := round(after_timeouts * self.cluster.election_timeout_ms):
+    def wait(self, timeouts):
+        if pause_ms := round(timeouts * self.cluster.election_timeout_ms):
             self.cluster.run(pause_ms)
             self.now += pause_ms
+
+    def step(self, after_timeouts=0):
+        self.wait(after_timeouts)
         for id, report in self.reports.items():
             self.switching.receive(id, report, self.now)
         return self.switching.step(self.now)
@@ -70,6 +73,22 @@ class Leader:
 
     def offer_switch(self, ids):
         self.hear(ids, takes_over=True, switch=self.typed.switch_command())
+
+    def finish_switch(self):
+        """Have a switch logged and applied. It leaves the code in force as it is."""
+        self.offer_switch("n1 n2")
+        self.hear("n1 n2", is_saved=True)
+        self.step()
+        self.cluster.run_until(self.switching.has_work)
+
+    def fail_transfers(self, count=MAX_TRANSFERS):
+        """Return the members that were asked to lead."""
+        asked = []
+        for _ in range(count):
+            self.step()
+            asked.append(self.node.transfer.target)
+            self.node.transfer = None
+        return asked
 
     @property
     def last_entry(self):
@@ -105,6 +124,7 @@ def shop():
         ((None, NEW, None), b""),
         ((None, NEW, THIRD), b""),
         ((None, NEW, "absent"), b""),
+        ((NEW, NEW, "absent"), NEW),
         ((NEW, THIRD, None), b""),
         ((NEW, THIRD, THIRD), THIRD),
         ((NEW, THIRD, b"fourth"), NEW),
@@ -120,6 +140,28 @@ def test_serving_leader_does_not_count_a_replica_that_leaves_or_replays(shop, fi
     leader.hear("n3", **fields)
 
     assert not leader.step().target
+
+
+def test_majority_that_objects_to_the_state_starts_no_switch(shop):
+    leader = Leader(shop, None, NEW, NEW)
+    leader.hear("n2 n3", objection="no")
+    plan = leader.step()
+
+    assert (plan.target, plan.is_switching) == (b"", False)
+
+
+def test_serving_leader_that_gives_up_its_vote_starts_no_switch_to_a_minority(shop):
+    leader = Leader(shop, None, NEW, THIRD)
+    shop.cluster.demote("n1")
+    shop.cluster.run_until(lambda: not leader.node.configuration.may_lead("n1"))
+
+    assert not leader.step().target
+
+
+def test_learner_with_the_code_in_force_does_not_hold_up_a_switch(shop):
+    shop.cluster.expect_success(shop.cluster.demote("n2"))
+
+    assert Leader(shop, NEW, None, THIRD).step().target == NEW
 
 
 def test_leader_that_is_no_holder_waits_for_a_replay_while_another_holds(shop):
@@ -176,6 +218,46 @@ def test_wait_for_a_holder_counts_from_when_the_leader_last_served(shop):
     assert not leader.step(1).target
 
 
+@pytest.mark.parametrize(
+    ("present_ago", "has_disagreed", "is_awaited"),
+    [(None, False, False), (None, True, True), (0.9, False, True), (1.1, False, False)],
+)
+def test_silent_replica_is_awaited_longer_if_its_disk_stalls_or_the_code_has_disagreed(
+    shop, present_ago, has_disagreed, is_awaited
+):
+    shop.cluster.kill("n3")
+    leader = replaying(shop, NEW, NEW, "absent")
+    leader.fence()
+    leader.step(2)
+    leader.fence(n1=at_fence(), n2=at_fence(has_disagreed=has_disagreed))
+    if present_ago:
+        leader.switching.present_ms["n3"] = leader.now - present_ago * shop.cluster.election_timeout_ms
+
+    assert (leader.step().waits_for == "the state of n3") == is_awaited
+
+
+@pytest.mark.parametrize(("is_up", "target"), [(True, b""), (False, NEW)])
+def test_replica_that_restores_is_awaited_for_as_long_as_it_is_heard(shop, is_up, target):
+    if not is_up:
+        shop.cluster.kill("n3")
+    leader = Leader(shop, NEW, THIRD, "absent")
+    leader.wait(10.1)
+    leader.node.leading.progress["n3"].restoring = (1, 2)
+
+    assert leader.step().target == target
+
+
+def test_new_fence_waits_two_heartbeats_for_a_replica_whose_grace_period_is_over(shop):
+    shop.cluster.kill("n3")
+    leader = replaying(shop, NEW, NEW, "absent")
+    leader.wait(2)
+    leader.fence(n1=at_fence(), n2=at_fence())
+    heartbeat = leader.node.config.heartbeat_interval_ms / shop.cluster.election_timeout_ms
+
+    assert leader.step(1.9 * heartbeat).waits_for == "the state of n3"
+    assert leader.step(0.2 * heartbeat).seal_index
+
+
 # The plan
 
 
@@ -206,6 +288,15 @@ def test_sources_are_holders_first_and_the_leaving_last(shop):
     plan = leader.step()
     assert (plan.sources, plan.dismissed) == (("n1", "n3"), ("n3",))
     assert Leader(shop, None, NEW, None, diverged=["n3"]).step().sources == ("n1", "n2")
+
+
+def test_last_holder_that_leaves_stays_although_its_mark_is_refused(shop):
+    leader = Leader(shop, None, NEW, THIRD)
+    leader.hear("n1", is_leaving=True)
+    leader.node.leading.transfers.begin(0, "n2", leader.now)
+    plan = leader.step()
+
+    assert (plan.fence_index, plan.is_switching, plan.dismissed) == (0, True, ())
 
 
 def test_new_leader_resumes_an_inherited_switch(shop):
@@ -263,6 +354,50 @@ def test_leader_takes_over_after_failed_transfers_unless_it_objects(shop, object
     assert leader.step().target == target
 
 
+def test_lost_leader_asks_only_holders_while_there_is_one_and_then_takes_over(shop):
+    leader = Leader(shop, NEW, None, THIRD)
+    leader.hear("n1", is_certain=False, is_lost=True)
+
+    assert leader.fail_transfers() == ["n2"] * MAX_TRANSFERS
+    assert leader.step().target == NEW
+    assert leader.node.transfer is None
+
+
+def test_lost_leader_passes_over_a_source_that_is_a_learner(shop):
+    shop.cluster.expect_success(shop.cluster.demote("n2"))
+    leader = Leader(shop, NEW, NEW, NEW)
+    leader.hear("n1", is_certain=False, is_lost=True)
+
+    assert leader.fail_transfers(1) == ["n3"]
+
+
+def test_leader_that_leaves_does_not_take_over_after_failed_transfers(shop):
+    leader = Leader(shop, NEW, None, None)
+    leader.hear("n1", is_leaving=True)
+    leader.fail_transfers()
+
+    assert not leader.step().target
+
+
+def test_leader_that_has_taken_over_names_a_successor_again(shop):
+    leader = Leader(shop, NEW, None, None)
+    leader.fail_transfers()
+    leader.seal()
+    leader.finish_switch()
+    leader.release.trust = Authoritative()
+    leader.hear("n1", code=leader.release.code)
+
+    assert leader.step() == NO_PLAN
+    assert leader.switching.successor() == "n2"
+
+
+def test_any_membership_change_passes_if_no_voter_is_a_holder(shop):
+    leader = Leader(shop, NEW, NEW, THIRD)
+    leader.step()
+
+    leader.switching.check_changes([Change("n3", REMOVED)], leader.now)
+
+
 def test_last_holder_may_not_become_a_learner_and_is_removed_after_a_switch(shop):
     leader = Leader(shop, None, NEW, THIRD)
     leader.step()
@@ -318,6 +453,48 @@ def test_state_at_an_earlier_fence_does_not_count(shop):
     assert leader.step().waits_for == "the state of n3"
 
 
+def test_plan_names_each_awaited_replica_once(shop):
+    leader = replaying(shop)
+    leader.fence(n1=at_fence(), n2=None)
+
+    assert leader.step().waits_for == "the state of n2, n3"
+
+
+def test_no_replay_is_adopted_before_the_leader_has_reached_the_fence(shop):
+    leader = replaying(shop)
+    leader.wait(10)
+    leader.fence(n2=at_fence(), n3=at_fence())
+
+    assert leader.step(1).waits_for == "the state of n1"
+
+
+@pytest.mark.parametrize(("is_certain", "warnings"), [(True, 0), (False, 1)])
+def test_adopted_replay_is_logged_once_although_its_seal_is_refused_at_first(shop, is_certain, warnings):
+    leader = Leader(shop, NEW, NEW, NEW, is_certain=is_certain)
+    leader.fence(n1=at_fence(), n2=at_fence(), n3=at_fence())
+    leader.node.leading.transfers.begin(0, "n2", leader.now)
+    with captured_log() as lines:
+        assert not leader.step().seal_index
+        leader.node.transfer = None
+        plan = leader.step()
+
+    assert plan.waits_for == "the log entry with the state's checksums to commit"
+    logged = [line for line in lines if "other code has replayed them" in line]
+    assert len(logged) == warnings
+    assert all(f"entries 3 to {plan.fence_index}," in line for line in logged)
+
+
+@pytest.mark.parametrize(
+    "earlier", [Seal(1, b"state", b"results"), Seal(1, b"", b"results", True, NEW, 2)], ids=["no replay", "unreadable"]
+)
+def test_earlier_seal_is_repeated_only_if_it_has_adopted_a_readable_replay(shop, earlier):
+    leader = Leader(shop, NEW, NEW, NEW)
+    leader.node.leading.propose(encode(earlier), leader.now)
+    leader.seal(earlier.state)
+
+    assert leader.last_entry == Seal(leader.step().fence_index, earlier.state, b"results", is_fence=True)
+
+
 def test_shortest_replay_is_adopted_and_a_second_attempt_repeats_its_seal(shop):
     leader = replaying(shop)
     leader.fence(n1=at_fence(b"1"), n2=at_fence(b"2", base_index=3), n3=at_fence(b"3"))
@@ -368,6 +545,29 @@ def test_evidence_of_a_third_replica_refuses_a_replay(shop, code, theirs, stays,
     assert (bool(plan.refusal), bool(plan.seal_index)) == (is_refused, not is_refused)
 
 
+def test_evidence_from_before_a_switch_refuses_no_later_replay(shop):
+    leader = Leader(shop, None, NEW, NEW)
+    leader.fence(n1=at_fence(), n2=at_fence(), n3=at_fence(**OBJECTION))
+    leader.step()
+    leader.finish_switch()
+    del leader.reports["n3"]
+    leader.release.trust = Provisional(0)
+    leader.hear("n1 n2", code=NEW, is_certain=False)
+    leader.wait(10.1)
+    leader.fence(n1=at_fence(), n2=at_fence())
+
+    assert leader.step(1).seal_index
+
+
+def test_refusal_ends_when_a_holder_returns(shop):
+    leader = replaying(shop, NEW, THIRD, b"fourth")
+    leader.fence(n1=at_fence(**OBJECTION), n2=at_fence(), n3=at_fence())
+    assert leader.step().refusal
+
+    leader.hear("n3", code=leader.release.code, is_certain=True)
+    assert not leader.step().refusal
+
+
 def test_accepted_loss_is_logged(shop):
     leader = replaying(shop)
     leader.fence(n1=at_fence(**OBJECTION, accepts_loss=True), n2=at_fence(), n3=at_fence())
@@ -415,6 +615,26 @@ def test_veto_holds_until_a_quorum_is_healthy(shop):
     leader.hear("n3", objection="")
     plan = leader.step()
     assert (plan.sources, plan.is_switching, plan.refusal) == (("n1",), False, "")
+
+
+def test_leader_that_leaves_during_a_veto_is_dismissed_after_the_grace_period(shop):
+    leader = Leader(shop, None, None, "absent")
+    leader.hear("n1", is_leaving=True)
+    leader.hear("n2", is_certain=False, is_lost=True, objection="it differs")
+    assert leader.step(9.9).dismissed == ()
+
+    plan = leader.step(0.2)
+    assert (plan.refusal, plan.dismissed) == ("it differs", ("n1",))
+
+
+def test_switch_that_follows_a_veto_does_not_inherit_its_refusal(shop):
+    leader = Leader(shop, None, None, None)
+    leader.hear("n2 n3", is_certain=False, is_lost=True, objection="it differs")
+    assert leader.step().refusal
+
+    leader.hear("n2 n3", code=NEW, objection="")
+    plan = leader.step()
+    assert (plan.target, plan.refusal) == (NEW, "")
 
 
 @pytest.mark.parametrize(("code", "is_lost"), [(NEW, True), (None, False)])
@@ -473,6 +693,44 @@ def test_state_that_cannot_be_saved_passes_only_without_holders(shop, own_code, 
     leader.step(timeouts)
 
     assert leader.has_switched == switches
+
+
+def test_state_that_one_replica_has_saved_needs_a_quorum_however_late(shop):
+    leader = Leader(shop, NEW, NEW, NEW)
+    leader.seal()
+    leader.offer_switch("n2")
+    leader.hear("n1 n2 n3", can_save=False)
+    leader.hear("n2", is_saved=True)
+
+    assert leader.step(4).waits_for == "a quorum to save the state"
+
+
+@pytest.mark.parametrize(
+    ("is_contradicted", "can_save", "takers", "is_refused"),
+    [(True, False, "", True), (False, False, "", False), (True, True, "", False), (True, False, "n2", False)],
+)
+def test_contradicted_leader_refuses_if_nobody_can_save_or_take_the_state(
+    shop, is_contradicted, can_save, takers, is_refused
+):
+    leader = Leader(shop, NEW, NEW, NEW)
+    leader.seal()
+    if is_contradicted:
+        leader.release.contradict(5, "the result of pay")
+    leader.offer_switch(takers)
+    leader.hear("n1 n2 n3", can_save=can_save)
+    plan = leader.step(4)
+
+    assert ("the result of pay" in plan.refusal) == is_refused
+    assert (plan.waits_for == "a voter with the new code to have the state") == (not takers)
+
+
+def test_deploy_may_continue_between_attempts_if_the_state_cannot_be_read(shop):
+    leader = Leader(shop, None, NEW, NEW)
+    leader.seal(b"")
+    leader.step(4)
+    plan = leader.step()
+
+    assert (plan.waits_for, plan.is_switching) == ("another attempt", False)
 
 
 def test_switch_is_refused_once_every_candidate_objects_to_the_sealed_state(shop):
