@@ -94,6 +94,20 @@ def test_narrowing_leaves_the_original_serializer_alone():
     assert own.read("a", VALUE_2) == "a"
 
 
+@pytest.mark.parametrize("items", [list, tuple])
+def test_widened_type_does_not_write_a_none_that_it_could_not_read(items):
+    was, now = (list[int], list[int | str]) if items is list else (tuple[int, ...], tuple[int | str, ...])
+    kind = as_in_force(was, now)
+
+    with pytest.raises(Misfit):
+        kind.encode(None, VALUE_2)
+    with pytest.raises(Misfit):
+        kind.take_column([items([1]), None], VALUE_2)(VALUE_2)
+    with pytest.raises(Misfit):
+        kind.write_column([None], VALUE_2)
+    assert as_in_force(was | None, now | None).encode(None, VALUE_2) is None
+
+
 def test_widened_defaultdict_keeps_its_default():
     kind = as_in_force(defaultdict[str, list[int]], defaultdict[str, list[int | str]])
 

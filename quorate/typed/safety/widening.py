@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from copy import copy
 from typing import Any
 
 from ..containers import Items, Mapping, OneOf, OrNone, Row
 from ..encoding import Encoding, Misfit
 from ..kinds import Kind
+from ..runs import Column
 from ..scalars import Plain
 from ..type_names import canonical, written
 from .parts import Part, Type, type_of
@@ -91,7 +93,7 @@ def adapted(kind: Kind, in_force: Type, *, narrows: bool, is_root: bool = False)
     if is_root and not in_force.is_nullable and isinstance(core, Items | Mapping):
         return core
     has_none = isinstance(kind, OrNone) or _NONE in kind.types
-    return _Adapted(kind, core, reads_none=has_none and (in_force.is_nullable or not narrows))
+    return _Adapted(kind, core, has_none=has_none, reads_none=has_none and (in_force.is_nullable or not narrows))
 
 
 def _adapted_core(kind: Kind, in_force: Type, narrows: bool) -> Kind:
@@ -113,11 +115,28 @@ def _adapted_core(kind: Kind, in_force: Type, narrows: bool) -> Kind:
 class _Adapted(OrNone):
     """Stands in for a kind, and keeps its empty value, which a `defaultdict` needs."""
 
-    def __init__(self, original: Kind, core: Kind, reads_none: bool) -> None:
+    def __init__(self, original: Kind, core: Kind, *, has_none: bool, reads_none: bool) -> None:
         super().__init__(original.text, core)
         self.empty = original.empty
         self.bounds = original.bounds
+        self._has_none = has_none
         self._reads_none = reads_none
+
+    def write(self, taken: Any, encoding: Encoding, /) -> Any:
+        self._check([taken])
+        return super().write(taken, encoding)
+
+    def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
+        self._check(values)
+        return super().take_column(values, encoding)
+
+    def write_column(self, taken: Sequence[Any], encoding: Encoding) -> list[Any]:
+        self._check(taken)
+        return super().write_column(taken, encoding)
+
+    def _check(self, values: Sequence[Any]) -> None:
+        if not self._has_none and any(each is None for each in values):
+            raise Misfit(self.text, None)
 
     def read(self, plain: Any, encoding: Encoding, /) -> Any:
         if plain is None and not self._reads_none:
