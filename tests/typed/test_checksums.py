@@ -1,13 +1,19 @@
 """A replica compares its checksums with the verdict in the log."""
 
+from contextlib import nullcontext
+from types import SimpleNamespace
+
 import pytest
 
 from quorate import Machine
+from quorate.actors.runtime import slices
 from quorate.raft.errors import StateDiffers
+from quorate.raft.machines.session_table import SessionLimits, SessionTable
 from quorate.raft.members.checksum_comparison import AUDIT, RESULTS, STATE
+from quorate.typed.packing import pack
 from quorate.typed.releases.entries import Seal
-from quorate.typed.safety.checksums import difference, state_table
-from quorate.typed.snapshots import ALARMS
+from quorate.typed.safety.checksums import REPLIES_BYTES, RESULT_BITS, by_field, difference, state_table
+from quorate.typed.snapshots import ALARMS, Continuation
 from tests.support.logs import captured_log
 
 
@@ -131,3 +137,92 @@ def test_restore_forgets_the_comparisons(checksums):
 )
 def test_difference_of_two_tables_is_named_if_they_can_be_compared(table, where):
     assert difference(OWN, table) == where
+
+
+@pytest.mark.contract("M16")
+def test_verdict_on_a_later_comparison_is_not_judged_by_the_audited_table(checksums):
+    checksums.judge(AUDIT, 7, False, OTHER)
+    checksums.check_state(9, OTHER)
+
+    with pytest.raises(StateDiffers):
+        checksums.judge(STATE, 9, True, OWN)
+
+
+@pytest.mark.contract("M16")
+@pytest.mark.parametrize(
+    ("code", "may_heal", "stops"),
+    [(b"code", True, False), (b"code", False, True), (b"code", None, True), (b"", True, True)],
+)
+def test_diverged_replica_stops_unless_a_release_is_in_force_and_its_healer_agrees(code, may_heal, stops):
+    typed = Machine().__quorate__
+    typed.release.code = code
+    typed.checksums.healer = None if may_heal is None else SimpleNamespace(begin=lambda index, where: may_heal)
+    typed.checksums.check_state(7, OWN)
+
+    with pytest.raises(StateDiffers) if stops else nullcontext():
+        typed.checksums.judge(STATE, 7, True, OTHER)
+
+
+@pytest.mark.contract("M16")
+def test_leader_logs_who_has_diverged_and_where(checksums):
+    with captured_log() as lines:
+        checksums.report(["n2", "n3"], OWN, OTHER)
+
+    assert lines == ["ERROR replicas of Machine have diverged in the field accounts: n2, n3\n"]
+
+
+def outcomes_of(*calls):
+    """Record calls, each as its entry's index, its effect and its result. One that was undone has no effect."""
+    checksums = Machine().__quorate__.checksums
+    checksums.outcomes = []
+    for index, effect, result in calls:
+        checksums.entry = SimpleNamespace(index=index, term=1)
+        if effect is not None:
+            checksums.effect = effect
+        checksums.record(result)
+    return checksums.outcomes
+
+
+@pytest.mark.contract("T5")
+def test_outcome_of_each_entry_has_only_its_own_effect_and_result():
+    outcomes = outcomes_of((5, None, 20), (6, 11, 21), (7, None, 22))
+
+    assert outcomes == [5, 1, 20, 6, 1, 11 << RESULT_BITS | 21, 7, 1, 22]
+
+
+@pytest.mark.contract("T5")
+def test_outcome_of_an_entry_with_an_alarm_has_both_effects_in_order_and_the_commands_result():
+    effects = [(10, 11), (12, 11), (10, 12), (11, 10)]
+    found = [outcomes_of((5, of_alarm, 0), (5, of_command, 21)) for of_alarm, of_command in effects]
+
+    assert {(index, term, outcome % (1 << RESULT_BITS)) for index, term, outcome in found} == {(5, 1, 21)}
+    assert len({outcome for _, _, outcome in found}) == len(effects)
+
+
+@pytest.mark.contract("T5")
+def test_new_replica_blames_no_command_and_keeps_no_replies(checksums):
+    assert (checksums.command, checksums.of_replies()) == ("", bytes(REPLIES_BYTES))
+
+
+@pytest.mark.contract("T5")
+def test_checksum_of_the_replies_covers_every_session_and_pauses_between_them(checksums):
+    found = []
+    for ids in (1, 2, 9), (1, 2, 9), (1, 3, 9):
+        checksums.sessions = SessionTable(SessionLimits())
+        for id in ids:
+            checksums.sessions.register(id, 0)
+        pauses = list(slices.steps(lambda: found.append(checksums.of_replies()), lambda: lambda: True))
+        assert len(pauses) >= len(ids)
+
+    assert found[0] == found[1] != found[2]
+
+
+@pytest.mark.contract("M16")
+@pytest.mark.parametrize("stray", [Continuation(b"rest"), pack({"version": 1}), pack([]), b""])
+def test_chunk_of_no_field_is_passed_on_and_counts_for_none(stray):
+    batch = pack(["accounts", 1])
+    fields, expected = {}, {}
+    list(by_field([batch], expected))
+
+    assert list(by_field([stray, batch], fields)) == [stray, batch]
+    assert (fields, list(fields)) == (expected, ["accounts"])

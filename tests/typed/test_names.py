@@ -1,11 +1,15 @@
 """A name changes with the functions and plain constants that commands name, and with nothing that varies by process."""
 
 import sys
+import weakref
+from binascii import crc32
+from itertools import count, islice
 from types import ModuleType
 
 import pytest
 
-from quorate.typed.releases.differences import MAX_SHOWN, MORE, Differences
+from quorate.typed.releases import reach
+from quorate.typed.releases.differences import BUCKETS, MAX_SHOWN, MORE, Differences
 from quorate.typed.releases.names import Name
 
 pytestmark = pytest.mark.contract("T5")
@@ -36,6 +40,7 @@ class Shop(Machine):
     def find(self, key: str) -> int: return self.orders[key].net() + self.shown()
 """
 MODULE = "m = types.ModuleType('m')\n"
+LIBRARY_CLASS = "class L:\n __module__ = 'logging'\n FEE = rate = «1¦2»\n"
 
 # Each defines X, with both sides of an edit in «before¦after».
 EDITS = [
@@ -90,6 +95,8 @@ EDITS = [
     "RATES = {'a': «1¦2»}\ndef X(totals, key): totals[key] = RATES[key]",
     "def table(): return {'a': «1¦2»}\ndef X(): table()['a'] = 0",
     "RATES = {'a': «1¦2»}\nX = lambda key: RATES.get(key)",
+    LIBRARY_CLASS + "class C(L): pass\nX = lambda: C.FEE",
+    "class Lazy:\n def __getattr__(self, name): return len('«a¦b»')\nsettings = Lazy()\nX = lambda: settings.FEE",
 ]
 INCIDENTALS = [
     "X = logging.getLogger('«a¦b»'), threading.Lock(), os.environ, object()",
@@ -126,6 +133,8 @@ INCIDENTALS = [
     "X = functools.cache(lambda a: a)\nX(«1¦2»)",
     "class X(enum.Flag): A = 1; B = 2\n«¦X.A | X.B, ~X.A»",
     "class X:\n def __hash__(self): return «1¦2»\nX.__hash__.__qualname__ = 'renamed, as attrs does'",
+    LIBRARY_CLASS + "X = lambda: L.rate",
+    "class C: pass\nc = C()\nc.port = «1¦2»\ndef X():\n global c\n c = c or C()\n return c.port",
 ]
 
 
@@ -243,3 +252,57 @@ def test_differences_of_large_projects_are_bounded(load, changed):
     assert set(found[:MAX_SHOWN]) <= own.parts.keys() - other.parts.keys()
     assert found[MAX_SHOWN:] == [MORE] * (changed > MAX_SHOWN)
     assert len(set(found)) >= MAX_SHOWN
+
+
+@pytest.mark.parametrize("changed", [MAX_SHOWN, MAX_SHOWN + 1])
+def test_differences_say_that_there_are_more_even_if_all_share_a_bucket(load, changed):
+    own, other = (load(SHOP.format("", "")) for _ in range(2))
+    files = (f"file {number}.py" for number in count())
+    names = sorted(islice((each for each in files if not crc32(each.encode()) % BUCKETS), changed))
+    own._parts = other.parts | dict.fromkeys(names, b"12345678")
+
+    assert differences(own, other) == names[:MAX_SHOWN] + [MORE] * (changed > MAX_SHOWN)
+
+
+def test_name_has_the_methods_of_a_record_but_not_its_generated_ones_or_its_unused_classes(load):
+    unused = "    class Admin:\n        def __init__(self): pass\n    def net"
+    parts = load(SHOP.format("", "").replace("    def net", unused)).parts
+
+    assert [each for each in parts if each.startswith("function ") and " Shop." not in each] == ["function Order.net"]
+
+
+def test_name_knows_which_helpers_the_commands_use(load):
+    assert [("now" in load(SHOP.format("", call)).attributes) for call in ("", "self.now()")] == [False, True]
+
+
+def test_name_of_a_class_is_read_once(load):
+    load(SHOP.format("reads = []\nclass Lazy:\n FEE = property(reads.append)\nsettings = Lazy()", "settings.FEE"))
+    module = sys.modules["shop"]
+    assert module.reads
+    module.reads.clear()
+
+    Name(module.Shop, "v2")
+
+    assert not module.reads
+
+
+def test_name_keeps_no_value_alive(load):
+    load(SHOP.format("X = {1, 2}", "X"))
+    value = weakref.ref(vars(sys.modules["shop"]).pop("X"))
+
+    assert value() is None
+
+
+def test_name_has_the_constants_of_code_without_columns(load):
+    """Python compiles such code under `-X no_debug_ranges`."""
+    reach._uses.cache_clear()
+    no_columns = r"X.__code__ = X.__code__.replace(co_linetable=b'\xe8\0' * (len(X.__code__.co_code) // 2))"
+    source = SHOP.format(f"FEE = 1\ndef X(order): order.fee = FEE\n{no_columns}", "X")
+
+    assert "constant FEE" in load(source).parts
+
+
+def test_name_does_not_depend_on_the_folder_if_a_string_only_resembles_a_path_in_it(load):
+    source = SHOP.format("X = '/api/app/rates'", "X")
+
+    assert len({load(source, folder=folder).code for folder in ("", "/app", "/srv")}) == 1

@@ -6,12 +6,18 @@ import py_compile
 import subprocess
 import sys
 import time
+import tracemalloc
 import zipfile
+from functools import cache
 from itertools import count
+from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
+from quorate.typed.releases import project as project_module
 from quorate.typed.releases.names import Name
+from quorate.typed.releases.project import Project
 
 pytestmark = pytest.mark.contract("T5")
 
@@ -70,6 +76,9 @@ class Checkouts:
 
 @pytest.fixture
 def checkouts(tmp_path, monkeypatch):
+    # Each test installs its own import hook, as a new process would, and leaves none behind.
+    monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
+    monkeypatch.setattr(project_module, "_kept_sources", cache(project_module._kept_sources.__wrapped__))
     checkouts = Checkouts(tmp_path, monkeypatch)
     yield checkouts
     checkouts.forget()
@@ -82,7 +91,7 @@ def changed(before, after):
 def test_project_is_what_python_can_import_from_its_folder(checkouts):
     code = ["manage.py", "fast.so", "app/__init__.py", "app/rules/eu/vat.py", "tools/load.py", "tools/more/x.py"]
     rest = ["app.log", ".hidden.py", ".git/hook.py", "data/n1/x.py", f"{SITE}/lib.py", "old-copy/shop.py"]
-    rest += ["app/__pycache__/gone.pyc", "app/node_modules/gyp/x.py", "app/rates.csv"]
+    rest += ["app/__pycache__/gone.pyc", "app/node_modules/gyp/x.py", "app/rates.csv", "tools/data/n1/x.py"]
 
     def link(folder):
         if os.name == "posix":
@@ -279,3 +288,63 @@ def test_spare_replica_has_its_members_name(checkouts):
 
     assert hooks.initial_copy().__quorate__.release.own_code == hooks.release.own_code
     assert not hooks.release.own_code.startswith(alone)
+
+
+@pytest.mark.parametrize("module", ["sys", "os"], ids=["built in", "frozen"])
+def test_import_of_a_module_without_a_location_installs_no_hook(checkouts, module):
+    finders = list(sys.meta_path)
+
+    assert checkouts.files({"shop.py": SHOP.format("", f"import {module}"), "fees.py": ""}) == {"shop.py", "fees.py"}
+    assert sys.meta_path == finders
+
+
+def test_kept_source_does_not_shadow_a_module_that_comes_earlier_on_the_path(checkouts):
+    files = {"shop.py": SHOP.format("", "import fees, rates"), "rates.py": "", "fees.py": "FEE = 10"}
+    checkouts.parts(files | {f"{SITE}/fees.py": "FEE = 1"}, path=[SITE, ""])
+    write(checkouts.folder, {"fees.py": "FEE = 12"})
+
+    assert importlib.import_module("fees").FEE == 1
+
+
+def test_kept_sources_do_not_include_binaries(checkouts):
+    size_bytes = 1 << 20
+    shop = checkouts.load({"shop.py": SHOP.format("", "import fast"), "fast.so": "x" * size_bytes})
+    Name(shop)
+    tracemalloc.start()
+    try:
+        assert "file fast.so" in Name(shop, has_project=True).parts
+        kept_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+
+    assert kept_bytes < size_bytes
+
+
+@pytest.mark.parametrize("has_file", [False, True])
+def test_search_lists_only_the_folders_of_the_project(tmp_path, monkeypatch, has_file):
+    write(tmp_path, {"shop.py": "", "Makefile": "", "app/fees.py": ""})
+    monkeypatch.chdir(tmp_path)
+    project = Project({"__name__": "shop", "__file__": str(tmp_path / "shop.py") if has_file else None}, 0)
+    with patch("os.scandir", wraps=os.scandir) as scandir:
+        list(project.parts())
+
+    assert [Path(call.args[0]) for call in scandir.call_args_list] == [tmp_path, tmp_path / "app"] * has_file
+
+
+@pytest.mark.parametrize(("name", "is_own"), [("generated", True), ("sys", False)])
+def test_module_without_a_file_is_the_projects_unless_it_is_pythons(name, is_own):
+    assert Project({"__name__": "shop"}, 0).includes({"__name__": name}) is is_own
+
+
+def test_module_of_an_installed_package_that_runs_as_main_has_that_package(tmp_path):
+    folder = tmp_path / SITE / "app"
+    project = Project({"__name__": "__main__", "__package__": "app", "__file__": str(folder / "shop.py")}, 0)
+
+    assert project.includes({"__name__": "app.fees", "__package__": "app", "__file__": str(folder / "fees.py")})
+
+
+def test_search_for_the_top_package_ends_at_a_root_that_has_an_init_file():
+    with patch.object(Path, "exists", side_effect=[True] * 10):
+        project = Project({"__name__": "shop", "__file__": "/app/shop.py"}, 0)
+
+    assert project.folder == os.path.abspath("/")
