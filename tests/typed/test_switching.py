@@ -617,6 +617,13 @@ def test_veto_holds_until_a_quorum_is_healthy(shop):
     assert (plan.sources, plan.is_switching, plan.refusal) == (("n1",), False, "")
 
 
+def test_veto_becomes_the_refusal_although_a_replica_stays_absent(shop):
+    leader = Leader(shop, None, None, "absent")
+    leader.hear("n2", is_certain=False, is_lost=True, objection="it differs")
+
+    assert [leader.step(each).refusal for each in (0, 10.1)] == ["", "it differs"]
+
+
 def test_leader_that_leaves_during_a_veto_is_dismissed_after_the_grace_period(shop):
     leader = Leader(shop, None, None, "absent")
     leader.hear("n1", is_leaving=True)

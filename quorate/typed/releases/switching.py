@@ -156,7 +156,7 @@ class Switching:
             self.phase = Open()
             self._transfers = 0
             self._evidence = {}
-        if self._release.trust.is_authoritative and not self._own.is_leaving:
+        if self._release.trust.is_authoritative and not (self._own.is_leaving or isinstance(self.phase, Vetoed)):
             self._served_ms = now
         if isinstance(self.phase, Switched):
             return self._plan("its last log entry to commit")

@@ -186,7 +186,7 @@ class Migration:
         if self._node.leads(term) and self._node.log.applied_index < index <= self._node.log.last_index:
             return None  # the entries of the last trial are in flight
         self._follow(now)
-        if self._has_stalled and self._trial is None and not self._problem:
+        if self._has_stalled and not self._problem:
             # The previous trial blocked this member long enough to cost it the leadership. If every leader tried again,
             # each would be deposed before it could propose the version.
             logger.warning(
