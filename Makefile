@@ -76,7 +76,7 @@ docs: $(VENV)/.docs build/installed ## Build the manual and the API reference in
 	$(BIN)/mkdocs build --strict
 
 clean: ## Remove everything that was built or downloaded
-	rm -rf $(VENV) .python .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
+	rm -rf $(VENV) .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
 	rm -rf .firmware .gateway .patroni .upstream .windows .pytest_cache .ruff_cache .mypy_cache .hypothesis
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
@@ -95,13 +95,13 @@ $(VENV)/.run $(VENV)/.test $(VENV)/.docs $(VENV)/.dev: setup.cfg setup.py pyproj
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --editable '.$(EXTRAS)'
 	@touch $(addprefix $(VENV)/,$(INSTALLED))
 
-NAME_ONE := Name one: make PYTHON=python3.12
+NAME_ONE := Name one: make PYTHON=python3.15
 
 $(BIN)/python:
 	@command -v '$(PYTHON)' >/dev/null || \
-		{ echo 'Quorate needs Python 3.11 or newer, and there is no $(PYTHON). $(NAME_ONE)' >&2; exit 1; }
-	@'$(PYTHON)' -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "Quorate needs Python 3.11 or newer; this is $$('$(PYTHON)' --version 2>&1). $(NAME_ONE)" >&2; exit 1; }
+		{ echo 'Quorate needs Python 3.15 or newer, and there is no $(PYTHON). $(NAME_ONE)' >&2; exit 1; }
+	@'$(PYTHON)' -c 'import sys; sys.exit(sys.version_info < (3, 15))' || \
+		{ echo "Quorate needs Python 3.15 or newer; this is $$('$(PYTHON)' --version 2>&1). $(NAME_ONE)" >&2; exit 1; }
 	@'$(PYTHON)' -c 'import venv, ensurepip' 2>/dev/null || \
 		{ echo '$(PYTHON) comes without venv. On Debian and Ubuntu: apt install python3-venv' >&2; exit 1; }
 	@'$(PYTHON)' -m venv --clear $(VENV)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import sys
+from annotationlib import Format
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
@@ -60,12 +61,8 @@ def disjoint_groups(groups: Iterable[object], member: Callable[[object], str]) -
 
 
 def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
-    """Like `inspect.signature`, which since Python 3.14 raises if an annotation names something undefined."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
-    return inspect.signature(function, follow_wrapped=follow_wrapped)
+    """Like `inspect.signature`, which raises if an annotation names something undefined."""
+    return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
 
 
 def check_function(name: str, function: Any, argument: str, *, is_async: bool, async_class: str) -> None:

@@ -133,7 +133,7 @@ def _read(connection: socket.socket, pause_s: float | None = 0) -> int:
             while pause_s is not None and response.read(MIB // 4):
                 time.sleep(pause_s)
             return response.status
-    except (ConnectionError, HTTPException):
+    except ConnectionError, HTTPException:
         return 0
 
 

@@ -31,7 +31,7 @@ def install() -> None:
 
 
 class _Finder:
-    def find_spec(self, name: str, path: "Sequence[str] | None" = None, target: object = None) -> ModuleSpec | None:
+    def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
         parent, _, leaf = name.rpartition(".")
         if parent == "quorate" and leaf in PACKAGES and _IS_CHECKOUT:
             return PathFinder.find_spec(name, [HOME])
@@ -49,18 +49,18 @@ class BoardModuleLoader(SourceFileLoader):
     The source cannot say so itself: on a board, `micro` and `raft` have no common parent for a relative import.
     """
 
-    def exec_module(self, module: "ModuleType") -> None:
+    def exec_module(self, module: ModuleType) -> None:
         vars(module)["__builtins__"] = {**vars(builtins), "__import__": _import_as_on_a_board}
         super().exec_module(module)
 
 
 def _import_as_on_a_board(
     name: str,
-    globals: "Mapping[str, object] | None" = None,
-    locals: "Mapping[str, object] | None" = None,
-    fromlist: "Sequence[str] | None" = (),
+    globals: Mapping[str, object] | None = None,
+    locals: Mapping[str, object] | None = None,
+    fromlist: Sequence[str] | None = (),
     level: int = 0,
-) -> "ModuleType":
+) -> ModuleType:
     if level == 0 and name.partition(".")[0] in ON_BOARDS:
         name = f"quorate.{name}"
     return __import__(name, globals, locals, fromlist, level)

@@ -102,7 +102,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.fixture
-def quorate_cluster(request: pytest.FixtureRequest) -> Generator[LocalCluster, None, None]:
+def quorate_cluster(request: pytest.FixtureRequest) -> Generator[LocalCluster]:
     """A new `LocalCluster` that has elected a leader; clients connect to its `endpoints`.
 
     It has three members and the key-value store, unless the marker `quorate_cluster` gives other arguments.
@@ -118,7 +118,7 @@ def quorate_cluster(request: pytest.FixtureRequest) -> Generator[LocalCluster, N
 
 
 @pytest.fixture
-def quorate_member() -> Generator[Callable[[Any], Any], None, None]:
+def quorate_member() -> Generator[Callable[[Any], Any]]:
     """A function that gives your program's `Member` or `AsyncMember` an empty state for this test, and returns it.
 
     The member becomes a cluster of one in a temporary directory, and keeps its callbacks and jobs. It is started if
@@ -135,7 +135,7 @@ def quorate_member() -> Generator[Callable[[Any], Any], None, None]:
 
 
 @pytest.fixture(autouse=True)
-def _quorate_django() -> Generator[None, None, None]:
+def _quorate_django() -> Generator[None]:
     """Give each test of a project that has loaded `quorate.django` an empty state."""
     module = sys.modules.get("quorate.django.isolation")
     with nullcontext() if module is None else module.isolation.test():
@@ -199,7 +199,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
             terminalreporter.write_line(line)
 
 
-def _notes(test: str, results: list[Result]) -> Generator[str, None, None]:
+def _notes(test: str, results: list[Result]) -> Generator[str]:
     cost: Counter[str] = Counter()
     for result in results:
         cost.update(result.cost)

@@ -132,7 +132,7 @@ def checked_kinds(faults: Sequence[str] | str) -> tuple[str, ...]:
     """
     try:
         return parse_kinds(faults if isinstance(faults, str) else ",".join(faults) or "none")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise InvalidConfig("faults", faults, f"'all', 'none', or some of {', '.join(KINDS)}") from None
 
 

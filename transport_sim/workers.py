@@ -12,12 +12,9 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from time import monotonic
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from quorate.system import children
-
-Task = TypeVar("Task")
-Answer = TypeVar("Answer")
 
 MAX_AHEAD = 1_000  # tasks that may start while an earlier one is unanswered
 START_TIMEOUT_S = 60
@@ -37,7 +34,7 @@ class NoAnswer:
     hangs: bool
 
 
-class Worker(Generic[Task, Answer]):
+class Worker[Task, Answer]:
     """A process that calls `function` with each task. An exception terminates the process.
 
     Args:
@@ -89,7 +86,7 @@ class Worker(Generic[Task, Answer]):
                 if not self.child.reader.poll():
                     break
                 answer = self.child.reader.recv()
-            except (EOFError, OSError):
+            except EOFError, OSError:
                 return NoAnswer(f"the worker process exited with code {self.child.process.wait()}", hangs=False)
             self._pending -= 1
             if not self._pending:
@@ -109,7 +106,7 @@ class Worker(Generic[Task, Answer]):
             self.child.writer.send(message)
 
 
-class Workers(Generic[Task, Answer]):
+class Workers[Task, Answer]:
     """A pool of up to `jobs` workers that replaces those that hang or die. Use it as a context manager.
 
     With `fork`, each task runs in a fresh fork: it sees the current state of this process, closures included, and
@@ -204,7 +201,7 @@ def _check_deadline(until: float) -> None:
         raise TimeIsUpError
 
 
-def _catching(function: Callable[[Task], Answer], task: Task) -> Answer | NoAnswer:
+def _catching[Task, Answer](function: Callable[[Task], Answer], task: Task) -> Answer | NoAnswer:
     try:
         return function(task)
     except Exception as error:
@@ -219,6 +216,6 @@ def _serve(tasks: children.Pipe, answers: children.Pipe, function: Any = None) -
             function = function or tasks.recv()
             answers.send(answer)
             task = tasks.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             return
         answer = function(task)

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class StaleRead(Generic[T]):
+class StaleRead[T]:
     """A `value` read from one node's local state, and a bound on its age.
 
     Attributes:

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 import gevent
-
-T = TypeVar("T")
 
 BATCH_SAMPLES = 1000
 PAUSE_S = 0.001  # not 0, which need not poll the sockets
 
 
-def paced(items: Iterable[T], samples_in: Callable[[T], int] = lambda _: 1) -> Iterator[T]:
+def paced[T](items: Iterable[T], samples_in: Callable[[T], int] = lambda _: 1) -> Iterator[T]:
     """Yield items, and pause after each batch of samples. Other greenlets must not change the items meanwhile."""
     count = 0
     for item in items:

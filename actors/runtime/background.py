@@ -20,7 +20,7 @@ from functools import partial
 from importlib import import_module
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol
 
 import gevent
 from gevent import get_hub, monkey
@@ -36,8 +36,6 @@ from .gevent_actor import GeventFuture
 from .guarded_loop import may_switch
 from .loop import Stop, TimedOut
 from .native_threads import MAX_WAIT_S, original, start_thread
-
-T = TypeVar("T")
 
 END_S = 1.0  # how long process exit waits for the thread
 
@@ -56,7 +54,7 @@ class Late(TimedOut, PortableError):
         self.has_begun = has_begun
 
 
-def call(function: Callable[[], T], timeout: float | None = None, *, must_finish: bool = False) -> T:
+def call[T](function: Callable[[], T], timeout: float | None = None, *, must_finish: bool = False) -> T:
     """Run a function in the background thread, and return its result or raise its error.
 
     The function runs in its own greenlet and may make gevent calls that block. If the caller's thread uses gevent, its
@@ -177,11 +175,6 @@ class Work(GeventFuture[Any]):
     _is_abandoned = False
     _thread: _Thread | None = None
     _alarms: list[_Alarm] | None = None  # one for each waiting caller; most calls of a pipeline have none
-
-    def __new__(cls, *arguments: Any, **options: Any) -> Self:
-        work = object.__new__(cls)
-        vars(work)  # `prepare_for_threads`, inlined because every call comes this way
-        return work
 
     @property
     def starter(self) -> Callable[[Sequence[Any]], None]:

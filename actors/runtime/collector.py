@@ -20,8 +20,6 @@ from typing import Any
 
 import gevent
 
-from quorate.system.heap import has_frozen_objects
-
 from .forks import on_fork
 
 POLL_S = 0.2
@@ -142,7 +140,7 @@ class Collector:
     def _freeze(self) -> None:
         if not self._has_frozen:
             self._has_frozen = True
-            self._has_host_frozen = has_frozen_objects()
+            self._has_host_frozen = gc.get_freeze_count() > 0
         if not self._has_host_frozen:
             self._thaw_at_s = min(self._thaw_at_s, time.monotonic() + THAW_INTERVAL_S)
         gc.freeze()

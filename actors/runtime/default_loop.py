@@ -3,7 +3,6 @@
 from typing import Any
 
 from .loop import Loop
-from .native_threads import prepare_for_threads
 
 
 class _Gevent:
@@ -19,4 +18,3 @@ class _Gevent:
 
 
 GEVENT: Loop = _Gevent()  # type: ignore[assignment]
-prepare_for_threads(GEVENT)

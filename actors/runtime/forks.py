@@ -8,15 +8,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
-from functools import cached_property
-from typing import Any, TypeVar
+from contextlib import suppress
+from typing import Any
 
 from quorate.system import processes
 
 from .native_threads import original
-
-T = TypeVar("T")
 
 _new_lock = original("_thread", "RLock")  # a hook, a finalizer or a signal handler may call `this_process` again
 _pid = os.getpid()
@@ -66,13 +63,6 @@ def disown(descriptor: int) -> None:
     null = os.open(os.devnull, os.O_RDONLY)
     os.dup2(null, descriptor, inheritable=False)
     os.close(null)
-
-
-def lockless_property(function: Callable[[Any], T]) -> cached_property[T]:
-    """Like `cached_property`, without the lock that it has in Python 3.11, which a child may inherit while held."""
-    cached = cached_property(function)
-    vars(cached)["lock"] = nullcontext()
-    return cached
 
 
 def _catch_up() -> None:

@@ -152,7 +152,7 @@ class Loop(Tasks):
         """Report an error that cannot be raised to any caller."""
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
+def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that blocks on gevent instead of suspending, and return its result."""
     try:
         coroutine.send(None)

@@ -72,15 +72,6 @@ def new_queue() -> Any:
     return original("queue", "SimpleQueue")()
 
 
-def prepare_for_threads(instance: object) -> None:
-    """Create an object's `__dict__` before the threads that share it use `vars` or a `cached_property` on it.
-
-    Python 3.11 creates that dict on first use. The allocation can start a garbage collection, whose finalizers let
-    other threads run. If one of them creates the dict too, both dicts own the same memory, and the interpreter crashes.
-    """
-    vars(instance)
-
-
 def original(module: str, name: str) -> Any:
     """Return the original standard library function or class, even if gevent has patched it."""
     monkey = sys.modules.get("gevent.monkey")

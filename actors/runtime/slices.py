@@ -13,11 +13,8 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import copy_context
 from itertools import islice
-from typing import TypeVar
 
 from greenlet import getcurrent, greenlet
-
-T = TypeVar("T")
 
 SLICE_S = 0.006  # above the GIL's switch interval, or a thread that waits would never get to demand it
 RUN_ITEMS = 2000  # take about a millisecond
@@ -90,7 +87,7 @@ def run_length(max_items: int = RUN_ITEMS) -> int:
     return min(current.run_items, max_items) if type(current) is _Work else max_items
 
 
-def in_runs(items: Iterable[T], max_items: int = RUN_ITEMS) -> Iterator[list[T]]:
+def in_runs[T](items: Iterable[T], max_items: int = RUN_ITEMS) -> Iterator[list[T]]:
     """Yield the items in lists, with a `pause` after each. No result may depend on how long the lists are."""
     count = run_length(max_items)
     remaining = iter(items)
@@ -110,7 +107,7 @@ def _timed_slice() -> Callable[[], bool]:
 
 def steps(
     work: Callable[[], object], begin_slice: Callable[[], Callable[[], bool]] = _timed_slice, run_items: int = RUN_ITEMS
-) -> Generator[None, None, None]:
+) -> Generator[None]:
     """Run `work`, and yield between its slices. Closing the generator abandons the work.
 
     Args:
@@ -138,7 +135,7 @@ def steps(
 class TimedSlicer:
     """The `raft.driver.ports.Slicer` of a real member."""
 
-    def steps(self, work: Callable[[], object]) -> Generator[None, None, None]:
+    def steps(self, work: Callable[[], object]) -> Generator[None]:
         return steps(work)
 
     def rest_ms(self) -> int:

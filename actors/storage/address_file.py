@@ -46,7 +46,7 @@ def decode(data: bytes) -> dict[str, Entry] | None:
             address, at = unpack_text(data, at)
             entries[id or ""] = Entry(address or "", bool(data[at]))
             at += 1
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         return None
     return entries
 

@@ -184,7 +184,7 @@ def _check_loads(machine: Callable[[], StateMachine], saved: Saved) -> None:
         if not takes_snapshots(made):
             raise InvalidConfig("machine", machine, "a class with the methods snapshot() and restore(chunks)")
         load(made, saved)
-    except (DamagedStorage, InvalidConfig):
+    except DamagedStorage, InvalidConfig:
         raise
     except Exception as error:
         raise MachineFailed(error) from error

@@ -152,7 +152,7 @@ def _replica(
         if sessions.typed is None:
             return sessions, sessions
         return sessions, cast(GuardedMachine, sessions.typed).checked_machine(node, sessions, sessions, notes)
-    except (DamagedStorage, InvalidConfig):
+    except DamagedStorage, InvalidConfig:
         raise
     except Exception as error:
         raise MachineFailed(error) from error

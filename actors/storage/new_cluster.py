@@ -158,7 +158,7 @@ def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMa
             if store.revision <= FIRST_REVISION and not len(store):
                 return saved
             store.skip_numbers(count, floor)
-        except (MalformedCommand, MalformedSnapshot, MachineDiffers):
+        except MalformedCommand, MalformedSnapshot, MachineDiffers:
             return saved
         except OutOfBounds as error:
             raise MachineFailed(error) from error
@@ -168,7 +168,7 @@ def with_numbers_skipped(saved: Saved, count: int, machine: Callable[[], StateMa
         if _can_skip_numbers(made) and "floor" not in signature_of(made.skip_numbers).parameters:
             return _skipped_without_floor(machine, saved, count, floor)
         return skipped_by(made, saved, count, floor)
-    except (DamagedStorage, InvalidConfig):
+    except DamagedStorage, InvalidConfig:
         raise
     except Exception as error:
         raise MachineFailed(error) from error

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
 
 from quorate.actors.log import logger
 from quorate.actors.paths import quoted_part
@@ -26,7 +25,6 @@ ATTEMPTS = 5  # attempts to read the directory of a running member
 PAUSE_S = 0.1  # between attempts
 _NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL
 
-Found = TypeVar("Found")
 
 _unsyncable_devices: set[int] = set()  # the file systems that the log has warned about
 
@@ -238,7 +236,9 @@ def held(directory: Path) -> Iterator[None]:
         os.close(lock)
 
 
-def read_with_retries(directory: Path, read: Callable[[ReadableDirectory], Found]) -> tuple[ReadableDirectory, Found]:
+def read_with_retries[Found](
+    directory: Path, read: Callable[[ReadableDirectory], Found]
+) -> tuple[ReadableDirectory, Found]:
     """Read the data directory of a member that may be running.
 
     A read can fail just because the member has deleted a file or is in the middle of a write, so it is retried.
@@ -253,7 +253,7 @@ def read_with_retries(directory: Path, read: Callable[[ReadableDirectory], Found
         disk = ReadableDirectory(directory)
         try:
             return disk, read(disk)
-        except (DamagedStorage, FileNotFoundError):
+        except DamagedStorage, FileNotFoundError:
             disk.close()
             if attempt == ATTEMPTS - 1 or not directory.is_dir():
                 raise

@@ -36,7 +36,7 @@ class DirectoryFile:
     def read(self) -> str:
         try:
             return (self._directory / self._name).read_text(encoding="ascii")
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return ""
 
     def write_now(self, content: str) -> None:

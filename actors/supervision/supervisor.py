@@ -229,9 +229,9 @@ async def _transfer_leadership(loop: Tasks, supervisor: Supervisor, deadline: De
         supervisor.tell(partial(TransferLeadership, None), outcome.answer)
         try:
             await loop.outcome(outcome, deadline.left_s)
-        except (TransferRefused, TransferFailed):
+        except TransferRefused, TransferFailed:
             await loop.sleep(pause.take_s())  # the others may be starting, or this leader may be about to step down
-        except (NotLeader, NodeStopped, OutcomeUnknown, TimedOut):
+        except NotLeader, NodeStopped, OutcomeUnknown, TimedOut:
             return
 
 

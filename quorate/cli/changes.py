@@ -55,7 +55,7 @@ def _size(event: Event | None) -> int:
     return 0 if event is None else EVENT_BYTES + len(event.key) + len(event.value or b"") + len(event.previous or b"")
 
 
-def latest_values(client: Client, key: bytes, timeout: float) -> Generator[Event, None, None]:
+def latest_values(client: Client, key: bytes, timeout: float) -> Generator[Event]:
     """Yield a key's current value, and again whenever it has changed since. A missing key counts as deleted."""
     seen = None
     while True:
@@ -67,6 +67,6 @@ def latest_values(client: Client, key: bytes, timeout: float) -> Generator[Event
                 yield found[0] if found else Event(page.revision, key, None, last=True)
             with client.watch(key, from_revision=page.revision + 1, timeout=timeout) as watch:
                 watch.next()
-        except (Compacted, Unavailable, OutcomeUnknown):
+        except Compacted, Unavailable, OutcomeUnknown:
             if seen is None:
                 raise

@@ -78,7 +78,7 @@ def main() -> None:
         sys.exit(cli.main(standalone_mode=False, complete_var=COMPLETE_VARIABLE, windows_expand_args=False))
     except click.ClickException as error:
         output.exit_with_error(error, error.exit_code, _shown(error))
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         sys.stderr.write("quorate: interrupted\n")
         sys.exit(INTERRUPTED)
     except OSError as error:

@@ -26,7 +26,7 @@ from quorate.transport_zmq.security.client_file import ClientFile
 MAX_KEY_BYTES = 255
 OUTAGE_S = 5.0  # how long a watch goes without any board before it says so
 
-Changes = Generator[Event, None, None]
+Changes = Generator[Event]
 
 
 class MeshItem(NamedTuple):

@@ -48,7 +48,7 @@ class EndpointStatus:
     problem: str | None
 
 
-class Core(Generic[L]):
+class Core(Generic[L]):  # noqa: UP046 (a type parameter cannot be declared covariant)
     """The primitive requests that every call is built on. Use it only on the event loop of its links.
 
     Attributes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial, wraps
 from pathlib import Path
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 import gevent
 
@@ -42,11 +42,10 @@ from .local_nodes import MAX_NODES, LocalNodes, check_config
 # In-process messages arrive within microseconds, so short timeouts are enough to detect a dead leader.
 LOCAL_CONFIG = Config(election_timeout_ms=300, heartbeat_interval_ms=50)
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-
-def _in_cluster_thread(method: Callable[Concatenate[LocalCluster, P], T]) -> Callable[Concatenate[LocalCluster, P], T]:
+def _in_cluster_thread[**P, T](
+    method: Callable[Concatenate[LocalCluster, P], T],
+) -> Callable[Concatenate[LocalCluster, P], T]:
     """Run a method in the members' thread, or raise `WrongThread`."""
 
     @wraps(method)

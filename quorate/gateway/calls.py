@@ -93,7 +93,7 @@ async def call(
             raise invalid(f"{name} is a command, and consistency applies only to queries; remove that parameter")
         try:
             result = await machine.send(client, name, encoded, timeout, consistency or LINEARIZABLE)
-        except (UnknownCommand, NeedsVersion):
+        except UnknownCommand, NeedsVersion:
             # The gateway fills in default values, and a rollback may just have removed such an argument. So encode the
             # call again from a fresh description, and resend it if it differs. A numbered request may send only once.
             machine = await descriptions.fetch(client, timeout, is_stale)
@@ -134,7 +134,7 @@ def _reject_constant(name: str) -> NoReturn:
 async def _encoded_or_none(machine: DescribedMachine, name: str, arguments: bytes) -> bytes | None:
     try:
         return await _encoded(machine, name, arguments)
-    except (UnknownCommand, WrongArgument):
+    except UnknownCommand, WrongArgument:
         return None
 
 

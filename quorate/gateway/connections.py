@@ -225,16 +225,16 @@ class Connection(HttpToolsProtocol):
         self._read_due_s = math.inf
         super().resume_writing()
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         if self._is_deaf:
             return
         self._unparsed_bytes += len(data)
         try:
             self.parser.feed_data(data)
         except httptools.HttpParserUpgrade as upgrade:
-            self._decline_upgrade(data[upgrade.args[0] :])
+            self._decline_upgrade(bytes(data[upgrade.args[0] :]))
         except httptools.HttpParserError:
-            self._reject(400, "the request is not valid HTTP/1.1; check that its URL is percent-encoded")
+            self._reject(400, "the request is not valid HTTP/1.1; check its Host header and its URL's encoding")
         else:
             if self._unparsed_bytes > self._limits.head_bytes or len(self.headers or ()) > self._limits.headers:
                 self._reject_head()

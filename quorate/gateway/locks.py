@@ -197,7 +197,7 @@ class _Waiter:
                 with suppress(Compacted):
                     await self._queue.wait_for_changes([predecessor.key], revision, None)
                 return
-            except (Overloaded, TooManyReads, Unavailable):  # no member accepts another watch
+            except Overloaded, TooManyReads, Unavailable:  # no member accepts another watch
                 await asyncio.sleep(FALLBACK_POLL_S)
                 if await self._has_left(predecessor):
                     return

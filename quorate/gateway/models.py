@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated, Any, NotRequired
+from typing import Annotated, Any, NotRequired, TypedDict
 
 from pydantic import BaseModel, ConfigDict, Field
-from typing_extensions import TypedDict  # pydantic rejects the standard one before Python 3.12
 
 from quorate.client.store.as_json import key_in, value_in
 from quorate.raft.machines.kv_commands import MAX_KEY_BYTES

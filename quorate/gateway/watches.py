@@ -11,14 +11,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import AsyncIterator
-from typing import Annotated, Any, Literal, NotRequired, cast
+from typing import Annotated, Any, Literal, NotRequired, TypedDict, cast
 
 from fastapi import APIRouter, Header, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from fastapi.sse import format_sse_event
 from pydantic import Field
 from starlette.types import Receive, Scope, Send
-from typing_extensions import TypedDict
 
 from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.deadline import Deadline

@@ -40,7 +40,7 @@ class Kubernetes:
         self._namespace = namespace
         self._labels = dict(labels)
         context = ssl.create_default_context(cafile=str(ACCOUNT / "ca.crt"))
-        # Python 3.13 turns this on, which rejects the CAs of clusters that gave theirs no key usage extension.
+        # This is on by default, and rejects the CAs of clusters that gave theirs no key usage extension.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         self._opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context))
 
@@ -92,6 +92,6 @@ class Kubernetes:
         except urllib.error.HTTPError as error:
             try:
                 problem = json.load(error)["message"]
-            except (ValueError, KeyError):
+            except ValueError, KeyError:
                 problem = str(error)
             raise KubernetesError(error.code, problem) from None

@@ -28,7 +28,6 @@ from .settings import settings_from
 if TYPE_CHECKING:
     from zoneinfo import ZoneInfo
 
-    import typing_extensions  # type checkers bundle it
     from prometheus_client import CollectorRegistry
 
     from quorate.typed.machine import Machine
@@ -36,17 +35,13 @@ if TYPE_CHECKING:
     from .ticks.runner import Ticks
     from .timetables import Cron, Every
 
-    # The typed machine, or Any for a member without one. `typing` has defaults only from Python 3.13 on.
-    M_co = typing_extensions.TypeVar("M_co", covariant=True, default=Any)
-else:
-    M_co = TypeVar("M_co", covariant=True)
-
+M_co = TypeVar("M_co", covariant=True, default=Any)  # the typed machine, or Any for a member without one
 M = TypeVar("M", bound="Machine")
 Missed = Literal["one", "all", "none"]
 Callback = TypeVar("Callback", bound=Callable[[Any], object])
 
 
-class BaseMember(Generic[M_co]):
+class BaseMember(Generic[M_co]):  # noqa: UP046 (a type parameter cannot be declared covariant)
     """The settings and the state of an embedded member. Subclasses add the calls, and start and close it."""
 
     _dispatcher: MemberDispatcher

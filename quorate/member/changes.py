@@ -136,7 +136,7 @@ class Follower:
             result = UNCHANGED
             if answer != self._answer:
                 result = query.decode(node, answer)
-        except (MemberClosed, MemberFailed):
+        except MemberClosed, MemberFailed:
             self._retry_later()  # a process that has failed with old code may yet attach to a newer one
             return UNCHANGED
         except Exception as error:

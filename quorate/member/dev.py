@@ -104,7 +104,7 @@ def _may_hold(directory: Path, name: str, if_unknown: bool) -> bool:
         return False
     try:
         stored = stored_machine(directory)
-    except (OSError, StorageError, ValueError):
+    except OSError, StorageError, ValueError:
         return if_unknown  # the member reports the damage when it starts
     return stored == name if stored else if_unknown
 

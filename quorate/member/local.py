@@ -16,7 +16,6 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.machine import Reader
 from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
-from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
 from quorate.raft.errors import QuorateError, ReadFailed, UsageError
@@ -229,7 +228,6 @@ class _LocalQueries:
     """A typed machine's queries, as methods. It has no public names of its own, since any of them may be a query's."""
 
     def __init__(self, state: LocalState, machine: type[Machine]) -> None:
-        prepare_for_threads(self)
         self._machine = machine
         for name, declared in machine._typed.calls.items():
             if not declared.mark.is_command:

@@ -50,7 +50,7 @@ class Cron:
     def __init__(self, expression: object, timezone: str | ZoneInfo) -> None:
         try:
             self.zone: tzinfo = UTC if str(timezone) == "UTC" else ZoneInfo(str(timezone))
-        except (KeyError, ValueError, OSError):
+        except KeyError, ValueError, OSError:
             bound = 'a name such as "Europe/Berlin"'
             raise InvalidConfig("timezone", timezone, bound) from None
         bound = 'minute, hour, day, month and weekday, such as "0 9 * * 1-5"'

@@ -5,20 +5,19 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from inspect import isawaitable, iscoroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate.raft.errors import InvalidConfig
 
 from .failures import one_line, report
 
 Hook = Callable[[Any], object]
-H = TypeVar("H", bound=Hook)
 
 _before: list[Hook] = []
 _after: list[Hook] = []
 
 
-def before_job(hook: H) -> H:
+def before_job[H: Hook](hook: H) -> H:
     """Decorate a function to be called before each job and each tick that this process runs.
 
     The hook gets the `Job` or `Tick`, and runs in the same thread or task. Hooks run in the order of their declaration.
@@ -32,7 +31,7 @@ def before_job(hook: H) -> H:
     return hook
 
 
-def after_job(hook: H) -> H:
+def after_job[H: Hook](hook: H) -> H:
     """Decorate a function to be called after each job and each tick that this process runs, even if that has failed.
 
         @after_job

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 from quorate.actors.arguments import check_function
 from quorate.actors.client.deadline import Deadline
@@ -37,7 +37,6 @@ from .tracing import QueueTracing, context_to_store
 from .worker import Job, Worker, decode
 from .workforce import Workforce
 
-T = TypeVar("T")
 F = TypeVar("F", bound=Callable[[Any], object])
 AsyncF = TypeVar("AsyncF", bound=Callable[[Any], Awaitable[object]])
 
@@ -50,7 +49,7 @@ _ANY: Any = Any
 
 
 @dataclass(frozen=True)
-class DeadLetter(Generic[T]):
+class DeadLetter[T]:
     """A job that has used up its attempts. It stays in the queue until you `requeue` or `discard` it.
 
     Attributes:
@@ -68,7 +67,7 @@ class DeadLetter(Generic[T]):
     error: str
 
 
-class Queue(Generic[T]):
+class Queue[T]:
     """A first-in, first-out work queue, which gives each job to one worker at a time.
 
         mail = Queue(member, "mail", Email)
@@ -249,7 +248,7 @@ class Queue(Generic[T]):
         return run(self._queue.discard(id, timeout))
 
 
-class AsyncQueue(Generic[T]):
+class AsyncQueue[T]:
     """A `Queue` for an `AsyncMember` or an `AsyncClient`, with the same arguments and errors. Tasks may share it.
 
     Example:

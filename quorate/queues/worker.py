@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from traceback import format_exception_only, walk_tb
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
@@ -25,11 +25,9 @@ from .failures import one_line
 from .home import Reply
 from .relay import Relay
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class Job(Generic[T]):
+class Job[T]:
     """A job that this worker has taken.
 
     Attributes:

@@ -72,7 +72,7 @@ class AsyncCounter:
         deadline = Deadline(timeout)
         try:
             return await self._client.incr(self._key, amount, timeout=timeout)
-        except (NotANumber, OutOfBounds):
+        except NotANumber, OutOfBounds:
             pass
         except CommandRefused as error:
             if OVERFLOW not in str(error):

@@ -126,9 +126,7 @@ async def _leader(calls: AsyncKeyValueCalls, prefix: bytes, timeout: float) -> L
     return Leader(entries[0].value, entries[0].revision) if entries else None
 
 
-async def _leaders(
-    calls: AsyncKeyValueCalls, prefix: bytes, timeout: float | None
-) -> AsyncGenerator[Leader | None, None]:
+async def _leaders(calls: AsyncKeyValueCalls, prefix: bytes, timeout: float | None) -> AsyncGenerator[Leader | None]:
     waiting, requests = deadlines(timeout)
     reported: Leader | str | None = "nothing"
     async with await PrefixCache(calls, prefix, partial(is_place, prefix), STEM).open(requests) as cache:
@@ -150,7 +148,7 @@ def _first(cache: PrefixCache) -> Leader | None:
     return None if first is None else Leader(cache.values[first], cache.revisions[first])
 
 
-async def _next(leaders: AsyncGenerator[Leader | None, None]) -> tuple[Leader | None] | None:
+async def _next(leaders: AsyncGenerator[Leader | None]) -> tuple[Leader | None] | None:
     """Return the next leader wrapped in a tuple, or None when the iterator is exhausted."""
     async for leader in leaders:
         return (leader,)

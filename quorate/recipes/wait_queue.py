@@ -154,7 +154,7 @@ class WaitQueue(StoredQueue):
                             await self._enter(value, requests)
                     if await self._become_holder(waiting, requests):
                         self._hold = _Hold(self.keepalive, self._token)
-                except (LeaseExpired, PlaceLost):
+                except LeaseExpired, PlaceLost:
                     await self._give_up(0.0)  # and rejoin at the back of the queue
                 except (Unavailable, OutcomeUnknown) as error:
                     if waiting is not None and self._keepalive is None:
@@ -253,7 +253,7 @@ class WaitQueue(StoredQueue):
                 gone = await self.wait_for_changes(ahead, seen.revision, waiting, self.keepalive.on_loss)
             except Compacted:
                 seen = None  # the history was compacted during a long wait: reread the queue
-            except (Overloaded, TooManyReads):
+            except Overloaded, TooManyReads:
                 if now_s() - self._begun_s < NEWCOMER_S:
                     raise
                 await self._calls.loop.sleep(

@@ -81,7 +81,7 @@ def sampling_of(settings: Settings, environment: Mapping[str, str] = os.environ)
     ratios = {"always_on": "1", "always_off": "0", "traceidratio": _word(environment, SAMPLER_ARG) or "1"}
     try:
         return fraction(ratios[sampler])
-    except (KeyError, Unreadable):
+    except KeyError, Unreadable:
         logger.warning(
             "ignoring {}: this member supports always_on, always_off, and traceidratio with a {} from 0 to 1",
             SAMPLER,

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from multiprocessing import connection
 from multiprocessing.spawn import get_preparation_data
 from time import sleep
-from typing import NoReturn, TypeAlias
+from typing import NoReturn
 
 if sys.platform == "win32":
-    Pipe: TypeAlias = connection.PipeConnection
+    Pipe = connection.PipeConnection
 else:
-    Pipe: TypeAlias = connection.Connection
+    Pipe = connection.Connection
 
 Main = Callable[[Pipe, Pipe], None]
 """What a child runs, given the pipe from its parent and the pipe to it. If it raises, the exit code is 1."""

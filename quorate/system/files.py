@@ -249,7 +249,7 @@ def is_at(file: int, path: Path) -> bool:
             probe = open_file(path, os.O_RDONLY)
         except PermissionError:
             return False  # such as a copy that root has put there
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     try:
         # The mismatch proves nothing if even a file that was just opened differs from its path.

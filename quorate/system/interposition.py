@@ -16,8 +16,6 @@ from collections.abc import Callable, Collection
 from types import BuiltinFunctionType, MethodType
 from typing import Any
 
-from .heap import has_frozen_objects
-
 Function = Callable[..., Any]
 Choose = Callable[..., Function]
 
@@ -71,7 +69,7 @@ def on_lookup(cls: type, name: str, choose: Choose) -> None:
 
 def functions_of(owners: Collection[object]) -> list[Any]:
     """Return the C functions that are bound to some modules or classes, even if a mock has taken their names."""
-    is_frozen = has_frozen_objects()
+    is_frozen = gc.get_freeze_count() > 0
     if is_frozen:
         gc.unfreeze()  # or the search would skip the frozen objects
     referrers = gc.get_referrers(*owners)
@@ -182,7 +180,7 @@ def _subclass(function: Any, call: object) -> type:
 
 
 def _set_class(function: Any, cls: type) -> None:
-    """Change a function's class, and keep it from being freed: Python 3.14 would reuse its memory, class and all."""
+    """Change a function's class, and keep it from being freed: Python would reuse its memory, class and all."""
     _add_reference(function)
     _pointer_at(id(function) + _CLASS_OFFSET).value = id(cls)
 

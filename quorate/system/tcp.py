@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import cache
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 CAN_END = sys.platform != "win32"
 """Whether `end` has an effect. On Windows, ZeroMQ aborts the process if one of its connections is shut down."""
@@ -24,8 +24,6 @@ _INFO = struct.Struct("@52x I 64x Q Q")  # the part of `struct tcp_info` up to t
 _BYTES = struct.Struct("@i")
 _SO_NWRITE = 0x1024  # of macOS, which `socket` does not name
 _NO_LINGER = struct.pack("@ii", 1, 0)  # SO_LINGER on, with a timeout of 0
-
-T = TypeVar("T")
 
 
 class Progress(NamedTuple):
@@ -175,7 +173,7 @@ else:
         """Do nothing: the shutdown has discarded it."""
 
 
-def _with(descriptor: int, use: Callable[[_socket.socket], T]) -> T | None:
+def _with[T](descriptor: int, use: Callable[[_socket.socket], T]) -> T | None:
     """Call a function with the socket of a descriptor, and return its result; None if the descriptor is closed."""
     try:
         # Python uses the family only to size the address buffer, and an IPv4 address fits too.

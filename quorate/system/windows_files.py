@@ -20,7 +20,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from ctypes.wintypes import DWORD, HANDLE, LPVOID
 from pathlib import Path
-from typing import TypeVar
 
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another program to close a file. Virus scanners and indexers open every new one briefly."""
@@ -46,7 +45,6 @@ _ERROR_SHARING_VIOLATION = 32
 _ERROR_LOCK_VIOLATION = 33
 _LOCKED_OFFSET_HIGH = 1 << 30  # locked bytes cannot be read, so the lock lies far beyond the end of the file
 
-Result = TypeVar("Result")
 
 _kernel32 = ctypes.WinDLL("kernel32", use_last_error=True)
 _kernel32.CreateFileW.restype = HANDLE
@@ -136,7 +134,7 @@ def _rename(path: Path, target: Path) -> None:
     _retry_while_busy(lambda: os.rename(unlimited(path), unlimited(target)), *busy)
 
 
-def _retry_while_busy(attempt: Callable[[], Result], *busy_codes: int) -> Result:
+def _retry_while_busy[Result](attempt: Callable[[], Result], *busy_codes: int) -> Result:
     deadline_s = time.monotonic() + BUSY_TIMEOUT_S
     while True:
         try:

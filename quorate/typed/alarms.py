@@ -154,7 +154,7 @@ def restored_alarm(
             if schema.schema is not None:  # earlier releases set alarms without this check
                 schema.own.check_call(name, len(args))
             return encode_again(schema, alarm, name, args, carried)
-    except (Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+    except Misfit, ArithmeticError, AttributeError, LookupError, TypeError, ValueError:
         pass
     return f"an alarm in the snapshot calls {name}, {problem}"
 

@@ -179,7 +179,7 @@ def annotations_of(thing: Any, module: str) -> dict[str, Any]:
 def _unresolved(thing: Any) -> dict[str, Any]:
     """Return the annotations as they were written.
 
-    Since Python 3.14 annotations are evaluated lazily (PEP 649), so a method named `list` shadows the type even in the
+    Annotations are evaluated lazily (PEP 649), so a method named `list` shadows the type even in the
     annotations above it. Evaluate them without such class members.
     """
     annotate = getattr(thing, "__annotate__", None)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, ParamSpec, Self, Ty
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK, run
-from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import KeyValueCalls
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
@@ -71,7 +70,6 @@ class _Calls:
     def __init__(
         self, machine: type[Replicated], client: Any, is_own: bool = False, options: _Options | None = None
     ) -> None:
-        prepare_for_threads(self)
         self._machine = machine
         self._client = client
         self._is_own = is_own

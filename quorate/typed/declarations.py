@@ -63,7 +63,7 @@ class Mark(NamedTuple):
 
 
 @overload
-def command(method: Callable[Concatenate[Any, P], R], /) -> Command[P, R]: ...
+def command[**P, R](method: Callable[Concatenate[Any, P], R], /) -> Command[P, R]: ...
 
 
 @overload
@@ -104,7 +104,7 @@ def command(method: Any = None, /, *, since: int = 1, was: str | None = None, fr
 
 
 @overload
-def query(method: Callable[Concatenate[Any, P], R], /) -> Query[P, R]: ...
+def query[**P, R](method: Callable[Concatenate[Any, P], R], /) -> Query[P, R]: ...
 
 
 @overload

@@ -9,10 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any, Protocol
 
-from quorate.actors.runtime.forks import lockless_property
-from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.raft.errors import PortableError
 
 from .type_names import canonical
@@ -204,15 +203,12 @@ class Encoding:
     choices: dict[object, object] | None = None
     depth: int = 0
 
-    def __post_init__(self) -> None:
-        prepare_for_threads(self)
-
-    @lockless_property
+    @cached_property
     def is_bounded(self) -> bool:
         """Whether to reject values that are expensive to process; true for requests, except in encoding 1."""
         return self.is_request and not self.is_first
 
-    @lockless_property
+    @cached_property
     def strict(self) -> Encoding:
         """This encoding with `is_strict` set."""
         return replace(self, is_strict=True)
@@ -229,7 +225,7 @@ class Encoding:
             raise Misfit(f"nested at most {self.max_depth} deep", value)
         raise Unacceptable(f"must be nested at most {self.max_depth} deep, and must not contain itself")
 
-    @lockless_property
+    @cached_property
     def _deeper(self) -> Encoding:
         return replace(self, depth=self.depth + 1)
 

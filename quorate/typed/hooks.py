@@ -287,7 +287,7 @@ class Hooks:
         except Unacceptable as problem:
             text = problem.describe("the command")
             raise EntryTooLarge.received(text, {"size_bytes": len(command), "limit_bytes": len(command) - 1}) from None
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             pass  # malformed: every member rejects it cheaply on apply
 
     # For the simulator

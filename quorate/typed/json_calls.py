@@ -86,7 +86,7 @@ class DescribedMachine:
             problem = misfit.describe("").removeprefix(".") if misfit.where else misfit.describe("the call")
         except UnicodeEncodeError:
             problem = "a string is not valid Unicode"
-        except (RecursionError, ValueError):  # msgpack has a nesting limit too
+        except RecursionError, ValueError:  # msgpack has a nesting limit too
             problem = "the arguments are nested too deeply"
         raise WrongArgument(f"{self.name}.{name}: {problem}")
 
@@ -122,7 +122,7 @@ class DescribedMachine:
             problem, advice = unknown.describe("the result"), "the machine was upgraded during the call"
         except Misfit as misfit:
             problem, advice = misfit.describe("the result"), "use a Python client for this call"
-        except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError):
+        except ArithmeticError, AttributeError, LookupError, TypeError, ValueError:
             problem, advice = WRONG_TYPE, "check that all members run the same class"
         else:
             if plain.code == REFUSED:

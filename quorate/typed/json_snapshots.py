@@ -58,7 +58,7 @@ def snapshot_as_json(snapshot: bytes, description: dict[str, Any]) -> dict[str, 
             types.write_objects()
     except Misfit as misfit:
         raise ValueError(misfit.describe(name)) from None
-    except (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
+    except ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError:
         raise ValueError(f"{name} does not have the described type") from None
     if undescribed := parts.keys() - heading.get("aside", ()):
         raise ValueError(f"the field {min(undescribed)} is not described")

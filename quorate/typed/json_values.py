@@ -509,7 +509,7 @@ def _read_scalar(scalar: _Scalar, value: Any) -> Any:
     try:
         if _SHAPES[type(value)] == scalar.shape and (pattern is None or re.fullmatch(pattern, value)):
             return scalar.read(value)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         pass
     raise Unacceptable(f"must be {scalar.expected}")
 

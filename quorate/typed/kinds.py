@@ -14,14 +14,12 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from .encoding import VALUE_2, Encoding, Misfit
 from .packing import Link
 from .runs import Column
 from .tables import Table, are_all
-
-T = TypeVar("T")
 
 
 class Kind:
@@ -199,7 +197,7 @@ def each(convert: Callable[[Any, Encoding], Any], values: Iterable[Any], encodin
         raise misfit.within("[…]") from None
 
 
-def at_path(step: str, convert: Callable[..., T], *arguments: Any) -> T:
+def at_path[T](step: str, convert: Callable[..., T], *arguments: Any) -> T:
     """Call a function, adding a step to the path of a `Misfit`."""
     try:
         return convert(*arguments)

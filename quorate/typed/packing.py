@@ -74,7 +74,7 @@ def pack_state(plain: Any) -> bytes:
     packed: bytes
     try:
         packed = _packer.pack(plain)
-    except (OverflowError, TypeError, UnicodeEncodeError):
+    except OverflowError, TypeError, UnicodeEncodeError:
         packed = msgpack.packb(plain, default=_large, unicode_errors="surrogatepass")
     return packed
 
@@ -84,7 +84,7 @@ def pack_piece(plain: Any, is_first: bool) -> bytes:
     packed: bytes
     try:
         packed = _packer.pack(plain)
-    except (OverflowError, TypeError, UnicodeEncodeError):
+    except OverflowError, TypeError, UnicodeEncodeError:
         packed = msgpack.packb(plain, default=_unless_long, unicode_errors="strict" if is_first else "surrogatepass")
     return packed
 
@@ -172,7 +172,7 @@ def _count_values(body: bytes, max_values: int) -> None:
                 scanner.skip()
             if count > max_values:
                 raise Unacceptable(f"has more than {max_values:,} values; split it")
-    except (msgpack.OutOfData, IndexError):
+    except msgpack.OutOfData, IndexError:
         raise ValueError("the request is truncated") from None
 
 

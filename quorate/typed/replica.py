@@ -430,7 +430,7 @@ class Replica:
             replaced = [new for _, new in schema.state_fit.whole.changed]
             try:
                 dispose([self._converted(machine, schema.with_shape(shape.without(replaced), self.version))])
-            except (WrongState, ValueError):
+            except WrongState, ValueError:
                 names = ", ".join(sorted(name for _, name in returning))
                 return (
                     f"this release brings back {names}, but cannot read the data that an earlier release has left "

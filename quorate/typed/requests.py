@@ -14,11 +14,11 @@ from __future__ import annotations
 import inspect
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from quorate.actors.arguments import signature_of
 from quorate.actors.errors import ResultNotKept
-from quorate.actors.runtime.forks import lockless_property
 from quorate.raft.errors import PortableError
 
 from .annotations import Kinds, annotations_of, check_default, check_unique, in_place, marks_of, since_of, stored_name
@@ -131,7 +131,7 @@ class Declared:
     def _head_for(self, needs: int, names: Iterable[str]) -> bytes:
         return head_of(needs, self.stored_name, names)
 
-    @lockless_property
+    @cached_property
     def checks(self) -> dict[int, ArgumentChecks]:
         """The declared checks of the arguments that have any, by position."""
         return {at: found for at, each in enumerate(self._annotations) if (found := checks_of(each))}
@@ -384,7 +384,7 @@ class Requests:
                 values = unpack_small(body) if len(body) <= SMALL_BYTES else unpack_request(body, self.max_values)
         except Unacceptable as problem:
             raise Rejected(REFUSED, Refused.__name__, problem.describe("the request")) from None
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise Rejected(UNKNOWN, "") from None
         if type(values) is not list or len(values) != len(shape.types):
             raise Rejected(UNKNOWN, "")
@@ -407,7 +407,7 @@ class Requests:
         try:
             pairs = zip(names.split(",") if names else (), unpack_request(body, self.max_values), strict=True)
             return None if name is None else f"{name}({', '.join([f'{each}={value!r}' for each, value in pairs])})"
-        except (ValueError, TypeError, RecursionError, Unacceptable):
+        except ValueError, TypeError, RecursionError, Unacceptable:
             return None
 
     def answered(self, request: bytes, answer: bytes) -> Any:

@@ -125,12 +125,12 @@ def _as_written(values: tuple[Any, ...]) -> Column:
     return lambda _: list(values)
 
 
-def drained(items: list[T]) -> Iterator[T]:
+def drained[T](items: list[T]) -> Iterator[T]:
     """Remove and yield the items of a list, in order, so that they are freed one by one."""
     items.reverse()
     return starmap(items.pop, repeat((), len(items)))
 
 
-def paced(items: Iterable[T]) -> Iterator[T]:
+def paced[T](items: Iterable[T]) -> Iterator[T]:
     """Yield the items, with a pause after each run."""
     return chain.from_iterable(in_runs(items, MAX_RUN_ITEMS))

@@ -176,7 +176,7 @@ class Member(Converted):
                 plain &= ~bits
         try:
             return self._read(plain)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise UnknownValue(f"{self.text}.{plain}" if type(plain) is str else f"{self.text}({plain!r})") from None
         except TypeError:
             raise Misfit(self.text, plain) from None
@@ -266,7 +266,7 @@ def _named_zone(key: str) -> ZoneInfo:
     try:
         if _ZONE_KEY.fullmatch(key):
             return ZoneInfo(key)
-    except (ZoneInfoNotFoundError, ValueError, IsADirectoryError, NotADirectoryError, ImportError):
+    except ZoneInfoNotFoundError, ValueError, IsADirectoryError, NotADirectoryError, ImportError:
         pass
     except PermissionError as error:
         if not (error.filename and Path(error.filename).is_dir()):  # how Windows refuses a key such as "Europe"

@@ -9,7 +9,6 @@ from functools import cache, cached_property, lru_cache, partial
 from typing import Any, ClassVar, Final, get_origin
 
 from quorate.actors.arguments import signature_of
-from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.raft.features import FEATURE_LEVEL
 
 from .annotations import Kinds, annotations_of, check_constants, check_unique
@@ -60,7 +59,6 @@ class Specification:
     def __init__(
         self, cls: type, version: int, reserved: frozenset[str], settings: frozenset[str], annotations: Any = None
     ) -> None:
-        prepare_for_threads(self)
         self.machine: Any = cls
         if annotations is None:
             annotations = _annotations(cls)
@@ -195,7 +193,7 @@ class Specification:
             try:
                 kind = (kinds := Kinds(level)).of(self._parameters(method)[at])
                 kinds.finish()
-            except (InvalidMachine, AttributeError, SyntaxError, TypeError):
+            except InvalidMachine, AttributeError, SyntaxError, TypeError:
                 kind = Kinds().of(Any)
             found[each.name] = extraction.part(kind).type.removesuffix(" | None"), kind
         return found

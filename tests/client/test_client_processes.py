@@ -57,7 +57,7 @@ class Worker:
         key = f"{self.number}-{self._steps}"
         try:
             self.client.put(key, "1", timeout=timeout)
-        except (OutcomeUnknown, Unavailable):
+        except OutcomeUnknown, Unavailable:
             return
         self.stored.append(key)
 

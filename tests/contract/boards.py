@@ -293,7 +293,7 @@ class Board:
             return None
         try:
             return self.ask("status").get(timeout=T)
-        except (errors.OutcomeUnknown, NodeStopped):
+        except errors.OutcomeUnknown, NodeStopped:
             return None
 
     def ask(self, name, *arguments, read=lambda value: value, lost=None):

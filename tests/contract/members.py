@@ -62,7 +62,7 @@ class MemberCluster(DaemonCluster):
         connection.settimeout(2 * T)
         try:
             connection.connect(f"{self._daemons[host].data}.socket")
-        except (FileNotFoundError, ConnectionRefusedError):  # it is starting
+        except FileNotFoundError, ConnectionRefusedError:  # it is starting
             connection.close()
             return None
         return host, connection

@@ -46,7 +46,7 @@ def test_writes_continue_during_leadership_transfers(cluster, key):
             target = cluster.followers()[0]
             try:
                 handed.append(cluster.transfer(target))
-            except (TransferFailed, TransferRefused):  # it has not caught up, or leads already
+            except TransferFailed, TransferRefused:  # it has not caught up, or leads already
                 cluster.sleep(cluster.election_timeout_s / 4)
 
     cluster.together(hand_round, *[partial(write, number, cluster.client()) for number in range(2)])

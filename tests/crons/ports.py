@@ -106,7 +106,7 @@ class _Task:
     def step(self, error=None):
         try:
             self._wait = self._context.run(self.coroutine.throw if error else self.coroutine.send, error)
-        except (StopIteration, CancelledError):
+        except StopIteration, CancelledError:
             self._tasks.remove(self)
         else:
             self._wait.resume = self.step

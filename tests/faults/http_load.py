@@ -25,7 +25,7 @@ def request(address, path, body=None, timeout_s=5.0):
         response = connection.getresponse()
         text = response.read().decode()
         return response.status, json.loads(text) if response.status == 200 else text
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return None, None
     finally:
         connection.close()

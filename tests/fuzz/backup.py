@@ -41,6 +41,6 @@ def parse(data):
         try:
             pieces = SnapshotFile(MemoryDisk({"file": data}), "file").pieces()
             with_sessions(KeyValue(), SessionLimits()).restore(pieces)
-        except (StorageError, ProgramTooOld, MalformedSnapshot, MalformedCommand):
+        except StorageError, ProgramTooOld, MalformedSnapshot, MalformedCommand:
             return False
     return True

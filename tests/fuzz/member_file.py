@@ -35,6 +35,6 @@ def parse(data):
                 return address_file.decode(content) is not None
             else:
                 first_limits.decode(content)
-        except (StorageError, ProgramTooOld):
+        except StorageError, ProgramTooOld:
             return False
     return True

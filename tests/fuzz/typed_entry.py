@@ -23,6 +23,6 @@ def parse(data):
     try:
         reply = sessions.apply(Entry(2, 1, COMMAND, data))
         machine.apply(requests()[0])
-    except (SchemaDiffers, StateDiffers):
+    except SchemaDiffers, StateDiffers:
         return False
     return reply.outcome == APPLIED

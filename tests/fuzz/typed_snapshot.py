@@ -23,6 +23,6 @@ def samples():
 def parse(data):
     try:
         Everything().restore([data[:50], data[50:]])
-    except (ValueError, SchemaDiffers):
+    except ValueError, SchemaDiffers:
         return False
     return True

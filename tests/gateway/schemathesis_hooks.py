@@ -39,7 +39,7 @@ def avoid_waiting(case):
 def is_within(seconds, limit):
     try:
         return 0 <= float(seconds) <= limit
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return False
 
 

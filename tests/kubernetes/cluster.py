@@ -177,5 +177,5 @@ def _child_of(process):
     """Return the id of a process's only child, or None if it has ended."""
     try:
         return int(Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text(encoding="ascii"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None

@@ -19,7 +19,7 @@ def copy_if_still(directory, copy):
         before = _versions(directory)
         shutil.copytree(directory, copy, ignore=shutil.ignore_patterns("socket"))
         return copy if _versions(directory) == before else None
-    except (FileNotFoundError, shutil.Error):
+    except FileNotFoundError, shutil.Error:
         return None
 
 

@@ -1,9 +1,7 @@
 """An embedded member's calls reach the cluster through the peer port alone."""
 
 import asyncio
-import gc
 import os
-import sys
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
@@ -18,7 +16,6 @@ from quorate import (
     Counter,
     Lock,
     Machine,
-    Member,
     MemberClosed,
     NotAnswerable,
     NotAppliedHere,
@@ -292,20 +289,6 @@ def test_threads_greenlets_and_a_pipeline_share_a_member(start):
     assert refused.get(timeout=0) is False
     assert follower.get_stale("2499", T).value == pipeline.get("0", T).get() == b"v"
     assert len(list(follower.scan("", timeout=T))) == 2500
-
-
-@pytest.mark.skipif(sys.version_info >= (3, 12), reason="only Python 3.11 collects garbage inside an allocation")
-@pytest.mark.parametrize("kind", [Member, AsyncMember])
-def test_member_and_its_proxies_have_their_dicts_before_threads_can_race_to_create_them(tmp_path, kind):
-    def has_dict(instance):
-        referents = gc.get_referents(instance)
-        return any(each is vars(instance) for each in referents)
-
-    (member,) = create(tmp_path, 1, Tally, kind)
-
-    assert has_dict(member)
-    assert has_dict(member.calls)
-    assert has_dict(member.local)
 
 
 def test_concurrent_tasks_cross_to_the_background_thread_without_greenlets(tmp_path, monkeypatch):

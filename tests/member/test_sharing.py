@@ -9,17 +9,6 @@ from tests.member.members import free_peers
 from tests.member.workers import ADD, TALLY, Worker
 from tests.support.waiting import until
 
-# What Python 3.12 does while exit handlers run.
-WITHOUT_THREADS = f"""{TALLY}
-import _thread
-
-refused = []
-
-def refuse(*arguments):
-    refused.append(arguments)
-    raise RuntimeError("can't create new thread at interpreter shutdown")
-"""
-
 # Reads its directory only once the member is being closed.
 SLOW_TO_RECOVER = f"""{TALLY}
 import time
@@ -73,18 +62,6 @@ def test_member_with_another_name_cannot_attach(worker):
 
     assert error.startswith("DirectoryInUse")
     assert "the member n1" in error
-
-
-@pytest.mark.contract("H10")
-def test_exiting_process_that_can_start_no_thread_leaves_the_takeover_to_another(worker):
-    owner, exiting = worker(), worker(WITHOUT_THREADS)
-    exiting("setattr(_thread, 'start_new_thread', refuse)")
-
-    owner.close()
-    exiting.until("len(refused) > 0")
-    worker()
-
-    assert exiting(ADD) == 1
 
 
 @pytest.mark.contract("H10")

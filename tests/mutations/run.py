@@ -330,7 +330,7 @@ def summary(chosen: Sequence[Mutation], lost: Sequence[str]) -> str:
 def _group(name: str) -> Sequence[Mutation]:
     try:
         return getattr(importlib.import_module(f"tests.mutations.{name}"), name.upper())
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         raise argparse.ArgumentTypeError(f"tests/mutations/{name}.py is not a file of planted bugs") from None
 
 

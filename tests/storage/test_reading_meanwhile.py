@@ -63,7 +63,7 @@ def test_startup_hides_no_entries_from_concurrent_readers(tmp_path):
         try:
             assert recover(watched).last == ENTRIES, f"the member starts before look {number}"
             complete += 1
-        except (DamagedStorage, FileNotFoundError):
+        except DamagedStorage, FileNotFoundError:
             pass  # `read_with_retries` reads again
         finally:
             watched.close()

@@ -149,7 +149,7 @@ def test_function_gives_the_same_result_in_another_process(function):
 
 
 def test_annotation_may_use_a_name_imported_only_for_type_checking():
-    annotation = "Absent" if sys.version_info >= (3, 14) else "'Absent'"  # evaluated lazily since 3.14
+    annotation = "Absent"
     names = {"__name__": "__main__"}
     exec(f"def double(number: {annotation}, *, factor=2): return factor * number", names)
     assert pickle.loads(dumps(names["double"]))(4) == 8

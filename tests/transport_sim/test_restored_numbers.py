@@ -31,7 +31,7 @@ class Holders:
                 taken = yield client.call(kv_transactions.encode([], [(PUT, key, b"", lease)], []))
                 if taken.outcome == DONE:
                     self.tokens.append(taken.value[1])
-            except (OutcomeUnknown, Unavailable):
+            except OutcomeUnknown, Unavailable:
                 pass
             yield client.sleep(0.05)
 

@@ -30,7 +30,7 @@ def transfer(client):
             conditions = [(VALUE, b"a", b"%d" % a), (VALUE, b"b", b"%d" % b)]
             puts = [(PUT, b"a", b"%d" % (a - moved), 0), (PUT, b"b", b"%d" % (b + moved), 0)]
             yield client.call(kv_transactions.encode(conditions, puts, []))
-        except (OutcomeUnknown, Unavailable):
+        except OutcomeUnknown, Unavailable:
             pass
         yield client.sleep(0.05)
 
@@ -49,7 +49,7 @@ def lock(client):
                 yield client.call(kv_leases.keep_alive(lease))
             if client.rng.happens(0.3):
                 yield client.call(kv_leases.revoke(lease))
-        except (OutcomeUnknown, Unavailable):
+        except OutcomeUnknown, Unavailable:
             pass
         yield client.sleep(0.2)
 

@@ -14,12 +14,10 @@ from enum import Enum
 from typing import *
 from quorate import Machine, Refused, Since, Was, command, query
 """
-# Before Python 3.14, only annotations that are strings can refer to later names.
-LAZY = "" if sys.version_info >= (3, 14) else "from __future__ import annotations"
 
 
 def source_of(*parts):
-    return "\n".join([LAZY, IMPORTS, *map(dedent, parts)])
+    return "\n".join([IMPORTS, *map(dedent, parts)])
 
 
 @pytest.fixture

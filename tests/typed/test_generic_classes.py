@@ -1,7 +1,5 @@
 """A generic record is rejected, with a remedy."""
 
-import sys
-
 import pytest
 
 from quorate import InvalidMachine
@@ -11,9 +9,7 @@ from tests.typed.modules import load
 __all__ = ["load"]
 
 VARIABLE = "T = TypeVar('T')\n"
-DATACLASSES = [VARIABLE + "@dataclass\nclass Box(Generic[T]): item: T"]
-if sys.version_info >= (3, 12):
-    DATACLASSES.append("@dataclass\nclass Box[T]: item: T")
+DATACLASSES = [VARIABLE + "@dataclass\nclass Box(Generic[T]): item: T", "@dataclass\nclass Box[T]: item: T"]
 OTHERS = [VARIABLE + f"class Box({base}, Generic[T]): item: T" for base in ("NamedTuple", "TypedDict")]
 
 

@@ -1,8 +1,5 @@
 """After the first switch: which entries change the schema, what it remembers, and which fields hold data."""
 
-import gc
-import sys
-
 import pytest
 
 from quorate import SchemaDiffers
@@ -174,13 +171,6 @@ def test_saved_schema_is_plain_data_and_absent_until_the_first_entry():
 
     assert unpacked(pack_state(schema)) == schema
     assert schema_of(started(FIRST)[0]).saved() is None
-
-
-@pytest.mark.skipif(sys.version_info >= (3, 12), reason="only Python 3.11 may create an object's dict twice")
-def test_schema_has_its_dict_before_threads_share_it():
-    schema = schema_of(started(FIRST)[0])
-
-    assert any(type(each) is dict and "generation" in each for each in gc.get_referents(schema))
 
 
 # A class that differs from the code in force

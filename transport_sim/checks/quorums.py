@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TypeAlias
 
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership
 
-VoterSets: TypeAlias = tuple[tuple[str, ...], ...]
+type VoterSets = tuple[tuple[str, ...], ...]
 
 NEVER = -1
 FOREVER = 1 << 62

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from hashlib import blake2b
-from typing import Any, TypeAlias
+from typing import Any
 
 from quorate.raft import log
 from quorate.raft.candidate import Candidate, PreCandidate
@@ -31,9 +31,9 @@ from quorate.raft.writes import Writes
 
 from .clone import field_names
 
-Names: TypeAlias = Mapping[str, str]  # maps each member to its new name
-Item: TypeAlias = tuple[int, int, bytes]  # term, kind and data of an entry
-Log: TypeAlias = tuple[Item, ...]
+type Names = Mapping[str, str]  # maps each member to its new name
+type Item = tuple[int, int, bytes]  # term, kind and data of an entry
+type Log = tuple[Item, ...]
 
 DIGEST_BYTES = 8
 

@@ -7,7 +7,7 @@ copied until it is listed, which costs time but never makes two nodes share muta
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate.raft.config import Config
 from quorate.raft.entries import Entry
@@ -15,14 +15,12 @@ from quorate.raft.membership import Configuration
 from quorate.raft.messages import MESSAGES
 from quorate.raft.snapshot import Snapshot
 
-T = TypeVar("T")
-
 UNCHANGING = frozenset({int, str, bytes, bool, type(None), Config, Configuration, Entry, Snapshot, *MESSAGES})
 
 _Copies = dict[int, Any]
 
 
-def clone(original: T) -> T:
+def clone[T](original: T) -> T:
     """Return a deep copy of an object, except for immutable parts."""
     copied: T = _clone(original, {})
     return copied

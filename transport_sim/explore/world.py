@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from quorate.transport_sim.world.checker_state import InvariantError
 
@@ -18,7 +17,7 @@ from .member import Member
 from .space import COMMANDS, UNCOUNTED, Space, Transition
 from .turn import COMMAND
 
-World: TypeAlias = tuple[int, ...]
+type World = tuple[int, ...]
 
 # An action is a 16-bit number: either one of these constants plus the message's position in the network, or the
 # member's position times 128 plus the input.

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate.raft.entries import CONFIGURATION, NOOP, Entry
 from quorate.raft.features import FEATURE_LEVEL
@@ -14,8 +14,6 @@ from quorate.transport_sim.world.membership import Membership
 
 from .false_starts import try_false_starts
 from .impossible import deliver_impossible
-
-_Value = TypeVar("_Value")
 
 
 def deliver_malformed(host_of: Callable[[str], Host], seen: set[object], receiver: str, message: Message) -> None:
@@ -54,7 +52,7 @@ def _check_told_apart(message: Message) -> None:
             raise InvariantError("C4", f"{text:.300} cannot be told from a damaged copy")
 
 
-def _with(value: _Value, **parts: object) -> _Value:
+def _with[Value](value: Value, **parts: object) -> Value:
     changed = copy(value)
     for name, part in parts.items():
         setattr(changed, name, part)

@@ -62,7 +62,7 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         reduced = super().reducer_override(value)
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
             _, arguments, (attributes, _), *_ = reduced
-            with suppress(*_UNRESOLVED):  # since Python 3.14, annotations are lazy and not in `vars`
+            with suppress(*_UNRESOLVED):  # annotations are lazy and not in `vars`
                 attributes["__annotations__"] = value.__annotations__
             if not isinstance(value, enum.EnumType):
                 arguments[3]["__qualname__"] = value.__qualname__

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Iterator, Sequence
-from typing import TypeAlias
 
 from .operation import Operation
 
-State: TypeAlias = Hashable
+type State = Hashable
 
 ABSENT: State = None
 UNSEEN: State = ("unseen",)  # any value that no operation in the history can distinguish from others
@@ -21,7 +20,7 @@ KEEP = 0  # leaves the state unchanged
 SET = 1  # replaces the state with its argument
 EXTEND = 2  # extends the state with its argument
 
-Used: TypeAlias = tuple[int, ...]  # number of steps taken, by kind
+type Used = tuple[int, ...]  # number of steps taken, by kind
 
 
 class Step:

@@ -8,7 +8,7 @@ import pickle
 from collections.abc import Callable
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate.system import children
 from quorate.transport_sim.hash_seed_check import PLACE
@@ -23,8 +23,6 @@ from quorate.transport_sim.world.failures import place_of
 
 from .replaying import Recipe
 from .shrinking import FIRST_RUN_TIMEOUT_S, NothingToShrink, Shrunk, Trial, search
-
-Answer = TypeVar("Answer")
 
 SHRINKING_S = 60.0
 
@@ -146,7 +144,7 @@ def _packed(recipe: UsersRecipe) -> _PackedRecipe | None:
     return packed if there.broken[1] == PLACE or there.broken == trial_of(recipe).broken else None
 
 
-def _workers(
+def _workers[Answer](
     function: Callable[[Recipe], Answer], recipe: Recipe, jobs: int, timeout_s: float
 ) -> Workers[Recipe, Answer]:
     """Return workers for variants of a recipe. They all order sets in the same way, as forks do."""
@@ -157,7 +155,7 @@ def _workers(
     return Workers(partial(_without_rotation, function), jobs, timeout_s, new_worker=new_worker)
 
 
-def _without_rotation(function: Callable[[Recipe], Answer], recipe: Recipe) -> Answer:
+def _without_rotation[Answer](function: Callable[[Recipe], Answer], recipe: Recipe) -> Answer:
     PROCESSES.is_paused = True
     return function(recipe)
 

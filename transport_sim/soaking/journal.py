@@ -13,15 +13,13 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate.system import files, shells
 from quorate.system.atomic_file import replacing
 from quorate.transport_sim.simulation import COUNTED, Result, Violation
 
 from .runner import Plan, Summary
-
-T = TypeVar("T")
 
 VERSION = 2
 """The version of `state.json`; changes when a field is removed or changes its meaning."""
@@ -257,7 +255,7 @@ def _progress(plan: Plan, found: Mapping[str, Any]) -> Progress:
     return Progress(plan, first_seed, next_seed, summary, failures, _of(float, found["elapsed_seconds"]))
 
 
-def _of(kind: type[T], value: object) -> T:
+def _of[T](kind: type[T], value: object) -> T:
     if not isinstance(value, kind):
         raise TypeError(f"{value!r} is not of type {kind.__name__}")
     return value

@@ -175,7 +175,7 @@ def has_used_addition(bank: Any) -> bool:
     return is_adopted and bool(in_force.filled if isinstance(bank, First) else bank.deposits)
 
 
-def teller(client: SimClient) -> Generator[Any, Any, None]:
+def teller(client: SimClient) -> Generator[Any, Any]:
     """Pay in through an old and a new class, and check each receipt against the earlier answers."""
     old, new, rng = First.on(client), Migrated.on(client), client.rng
     pause_s = rng.pick((0.02, 0.1, 0.1, 1.0))  # in a long pause, additions stay unused and can be rolled back
@@ -186,9 +186,9 @@ def teller(client: SimClient) -> Generator[Any, Any, None]:
         try:
             pay = rng.pick((old.add, new.deposit, new.gift, lambda n: new.deposit(0, tip=n)))
             balance, at, id, _ = yield pay(amount)
-        except (NeedsVersion, UnknownCommand, NoEffect):
+        except NeedsVersion, UnknownCommand, NoEffect:
             continue
-        except (OutcomeUnknown, ResultNotKept):
+        except OutcomeUnknown, ResultNotKept:
             unknown += amount
             continue
         paid += amount

@@ -86,7 +86,7 @@ class MirrorClient(RealClient):
                 await self.loop.sleep(rng.unit() * 10 * self._pause_s)
             try:
                 event = await mirror.next(rng.pick((None, 0.01, 0.5)))
-            except (Overloaded, TooManyReads):
+            except Overloaded, TooManyReads:
                 await self.loop.sleep(self._pause_s)
             except RaftError as error:
                 raise InvariantError("C8", f"an open mirror raises {error!r}") from error

@@ -51,7 +51,7 @@ class Customer:
     boxes: list[int]
     visits: dict[int, int]
     fees: int = 0
-    partner: "Customer | None" = None
+    partner: Customer | None = None
 
 
 class Rules:
@@ -225,7 +225,7 @@ def _draw_ending(rng: RandomSource) -> str:
     return rng.pick(FORBIDDEN if rng.happens(FORBIDDEN_SHARE) else (RETURNS, RETURNS, RETURNS, REFUSES, CRASHES))
 
 
-def inspector(client: SimClient) -> Generator[Any, Any, None]:
+def inspector(client: SimClient) -> Generator[Any, Any]:
     """Send the query in every way. The model checks it where it runs."""
     rng = client.rng
     while True:

@@ -60,7 +60,7 @@ class _Model(Rules):
             outcome = getattr(self, name)(*arguments)
         except Refused:
             outcome = Refused
-        except (KeyError, RuntimeError):
+        except KeyError, RuntimeError:
             outcome = CommandFailed if self.level >= TRANSACTION_LEVEL else FailedHalfway
         if is_query or (outcome in (Refused, CommandFailed) and self.level >= TRANSACTION_LEVEL):
             self._copy(before, before.alarms)

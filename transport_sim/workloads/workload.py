@@ -128,7 +128,7 @@ class Workload:
         operation.end(_text(answer.value), age=None if reported_s is None else reported_s / self._slowest)
         return _text(answer.value)
 
-    def _work(self, client: SimClient) -> Generator[Request, Any, None]:
+    def _work(self, client: SimClient) -> Generator[Request, Any]:
         number = int(client.name.removeprefix("_work"))
         for count in range(MAX_OPERATIONS):
             yield from self._do_one(client, number, f"{number}.{count}")
@@ -145,7 +145,7 @@ class Workload:
                 operation.end(result.value)
             yield client.sleep(client.rng.unit() * 0.6)
 
-    def _do_one(self, client: SimClient, number: int, unique: str) -> Generator[Request, Any, None]:
+    def _do_one(self, client: SimClient, number: int, unique: str) -> Generator[Request, Any]:
         rng = client.rng
         key = rng.pick(self.keys)
         op = rng.pick(_OPERATIONS)
@@ -168,7 +168,7 @@ class Workload:
 
     def _write(
         self, client: SimClient, number: int, op: str, key: str, value: Any, expected: Any = None
-    ) -> Generator[Request, Any, None]:
+    ) -> Generator[Request, Any]:
         operation = self.history.begin(number, op, key, value, expected)
         in_transaction = client.rng.happens(0.3) and client.now >= self._store_clients.counting_from_s
         arguments = [None if text is None else text.encode() for text in (key, value, expected)]
@@ -183,7 +183,7 @@ class Workload:
             result = yield client.call(data, self._timeout_s, session=not client.rng.happens(self._sessionless))
         except Unavailable:
             operation.discard()
-        except (OutcomeUnknown, ResultNotKept):
+        except OutcomeUnknown, ResultNotKept:
             pass  # with no end time, the operation may take effect at any later time, or never
         else:
             if result.outcome != INVALID:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import copy_context
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from greenlet import greenlet
 
@@ -12,10 +12,8 @@ from quorate.actors.runtime import slices
 
 from .checker_state import InvariantError
 
-T = TypeVar("T")
 
-
-def at_once(call: Callable[..., T], *arguments: Any) -> T:
+def at_once[T](call: Callable[..., T], *arguments: Any) -> T:
     """Call a function without letting it pause, as a check must, also from within sliced work."""
     if not slices.can_pause():
         return call(*arguments)
@@ -23,7 +21,7 @@ def at_once(call: Callable[..., T], *arguments: Any) -> T:
     return result
 
 
-def in_runs_of(run_items: int, call: Callable[[], T]) -> T:
+def in_runs_of[T](run_items: int, call: Callable[[], T]) -> T:
     """Like `at_once`, but collections of more items than this take the path of large ones."""
     results = []
     list(slices.steps(lambda: results.append(call()), lambda: lambda: False, run_items))

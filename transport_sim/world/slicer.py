@@ -55,7 +55,7 @@ class SimSlicer:
     def is_resting(self) -> bool:
         return self._resting > 0
 
-    def steps(self, work: Callable[[], object]) -> Generator[None, None, None]:
+    def steps(self, work: Callable[[], object]) -> Generator[None]:
         steps = self._steps(work)
         self._unfinished = [each for each in self._unfinished if each.gi_frame is not None] + [steps]
         return steps
@@ -80,7 +80,7 @@ class SimSlicer:
             if not steps.gi_running:
                 steps.close()
 
-    def _steps(self, work: Callable[[], object]) -> Generator[None, None, None]:
+    def _steps(self, work: Callable[[], object]) -> Generator[None]:
         is_late = partial(self._is_late, self._draw_rests())
         with closing(slices.steps(work, lambda: is_late, self._rng.pick(RUN_ITEMS))) as steps:
             for _ in steps:
@@ -99,7 +99,7 @@ class SimSlicer:
                     self._resting -= 1
                     self.rested_ms += rest_ms
 
-    def _is_late(self, rests: Generator[int | None, None, None]) -> bool:
+    def _is_late(self, rests: Generator[int | None]) -> bool:
         if self._is_closed:
             return False
         rest_ms = self._linger_ms or next(rests, None)
@@ -107,7 +107,7 @@ class SimSlicer:
         self._rest_ms = rest_ms or 0
         return rest_ms is not None
 
-    def _draw_rests(self) -> Generator[int | None, None, None]:
+    def _draw_rests(self) -> Generator[int | None]:
         """Yield the rest at each pause of a piece of work, or None if the slice continues."""
         if self._rng.strikes("long-work", self._setting.long_work):
             lasts_ms = self._rng.between(1, LONG_WORK_TIMEOUTS * self._setting.config.election_timeout_ms)

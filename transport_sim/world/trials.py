@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from quorate.raft.entries import NOOP, Entry
 from quorate.raft.ready import Write
@@ -33,8 +32,6 @@ from .sequels import SEQUELS
 
 CLOSED_SHARE = 0.3  # of the trials, which continue to a clean shutdown, damage and a sequel
 DAMAGES = 3  # for each of those, and as many other mishaps
-
-_Found = TypeVar("_Found")
 
 
 def keep_running(owner: str, opened: Store, files: FaultyDisk, rng: RandomSource, segment_bytes: int) -> None:
@@ -132,7 +129,7 @@ def _parts(write: Write) -> Iterator[Write]:
     yield write
 
 
-def started(owner: str, start: Callable[..., _Found], *arguments: object) -> _Found:
+def started[Found](owner: str, start: Callable[..., Found], *arguments: object) -> Found:
     """Reopen storage after a crash with `recover` or `Store`; raise `InvariantError` if its files are unreadable."""
     try:
         return start(*arguments)

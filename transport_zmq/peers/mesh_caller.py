@@ -315,7 +315,7 @@ class MeshCaller:
         for body in bodies:
             try:
                 number, outcome, result = decode(cast("bytes", body))
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 continue
             if not session.request or number not in (0, session.number):
                 continue

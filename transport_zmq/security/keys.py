@@ -106,7 +106,7 @@ def is_key_file(path: Path) -> bool:
     try:
         with open(path, "rb") as file:
             return _key_in(decoded(file.read(MAX_FILE_BYTES))) is not None
-    except (OSError, NotText):
+    except OSError, NotText:
         return False
 
 
@@ -163,6 +163,6 @@ def is_key(text: str) -> bool:
         return False
     try:
         zmq.curve_public(text.encode("ascii"))
-    except (zmq.ZMQError, ValueError):
+    except zmq.ZMQError, ValueError:
         return False
     return True

@@ -28,7 +28,7 @@ import struct
 import time
 from collections.abc import Container
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from zmq.utils import z85
 
@@ -52,8 +52,6 @@ SAME_ATTEMPT_S = 0.05  # failures in quicker succession than a client can reconn
 _CREDENTIAL = struct.Struct(f"4sBB{MAX_NAME_LENGTH}s")
 CREDENTIAL_BYTES = _CREDENTIAL.size
 _CREATE = "`quorate token create NAME` prints one"
-
-T = TypeVar("T")
 
 
 class Token:
@@ -211,7 +209,7 @@ def _key(secret: Secret, name: str, role: str) -> bytes:
     return secret.derive(f"token {role} {name}".encode())
 
 
-def _remember(table: dict[str, T], key: str, value: T) -> None:
+def _remember[T](table: dict[str, T], key: str, value: T) -> None:
     table[key] = value
     if len(table) > MAX_REMEMBERED:
         del table[next(iter(table))]

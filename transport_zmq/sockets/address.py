@@ -91,7 +91,7 @@ def look_up(host: str) -> list[str]:
 
     try:
         found = original("socket", "getaddrinfo")(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):  # UnicodeError: a malformed name, such as "db1..example"
+    except OSError, UnicodeError:  # UnicodeError: a malformed name, such as "db1..example"
         return []
     return list(dict.fromkeys(str(one[4][0]) for one in found))
 

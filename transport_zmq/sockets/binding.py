@@ -5,14 +5,11 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Callable
-from typing import TypeVar
 
 from quorate.system import tcp
 from quorate.transport_zmq.errors import CannotListen
 
 from .address import Address, Resolve
-
-T = TypeVar("T")
 
 IN_USE = "Address already in use"  # systems word this differently, and some obscurely
 
@@ -33,7 +30,7 @@ def hosts_of(address: Address, resolve: Resolve) -> list[str]:
     return sorted(hosts, key=lambda host: ":" in host)
 
 
-def open_one(address: Address, resolve: Resolve, open: Callable[[str], T]) -> T:
+def open_one[T](address: Address, resolve: Resolve, open: Callable[[str], T]) -> T:
     """Call `open` with each of the host's IP addresses, and return the first result that succeeds.
 
     Raises:

@@ -152,7 +152,7 @@ def error_in(answer: Answer) -> RaftError:
             kind = NoSpace
             names = _NO_SPACE
         return kind.received(text, {name: attributes[name] for name in names})
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return OutcomeUnknown("the node answered with a malformed error")
 
 

@@ -71,7 +71,7 @@ def report_in(body: memoryview) -> Report:
         reason = struct.unpack_from(f"{length}s", body, _HEAD.size)[0].decode()
         rest = bytes(body[_HEAD.size + length :])
         configuration = _decode(rest) if rest else None
-    except (struct.error, UnicodeDecodeError, MalformedConfiguration, ProgramTooOld):
+    except struct.error, UnicodeDecodeError, MalformedConfiguration, ProgramTooOld:
         raise Refusal(MALFORMED, "a report of a member's cluster") from None
     if not is_plain(reason):
         raise Refusal(MALFORMED, "a report with control characters")

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from bench.probe import peak_rss_bytes, rss_bytes
 from quorate import Member, QuorateError, ReadFailed
@@ -27,8 +27,6 @@ READ_INTERVAL_S = 0.1
 FILL_TIMEOUT_S = 60
 MIN_FILL_COMMANDS = 1250  # more than the log keeps behind a snapshot, so that a new replica needs the snapshot
 MAX_RECORDS_PER_COMMAND = 1000
-
-T = TypeVar("T")
 
 
 class ReplicaHost:
@@ -161,7 +159,7 @@ def _local_count(member: Member[Shop]) -> tuple[int, int]:
             time.sleep(THINK_S)
 
 
-def _timed(work: Callable[[], T]) -> tuple[T, float]:
+def _timed[T](work: Callable[[], T]) -> tuple[T, float]:
     """Run work in slices, as a member does, and return its result and its CPU time."""
     results = []
     gc.collect()

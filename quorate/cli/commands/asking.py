@@ -212,7 +212,7 @@ def with_key(function: Callable[..., Any]) -> Callable[..., Any]:
 def _decoded(key: str) -> bytes:
     try:
         return base64.b64decode(key, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise click.UsageError(f"{key!r} is not valid base64, which --key-base64 requires") from None
 
 

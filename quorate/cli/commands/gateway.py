@@ -30,8 +30,7 @@ LIBRARIES = {
     "httptools": ("0.6.4", "1"),
     "pydantic": ("2.9", "3"),
     "starlette": ("0.46", "2"),
-    "typing_extensions": ("4.13", "5"),
-    "uvicorn": ("0.53", "0.59"),
+    "uvicorn": ("0.59", "0.60"),
     "uvloop": ("0.21", "1"),
 }
 

@@ -136,7 +136,7 @@ def _keep_renewing(client: Client, id: int, ttl: float, renewed_s: float, timeou
         try:
             _renew(client, id, timeout)
             renewed_s = asked_s
-        except (Unavailable, OutcomeUnknown, ResultNotKept):
+        except Unavailable, OutcomeUnknown, ResultNotKept:
             if time.monotonic() >= renewed_s + ttl:
                 complain(f"lease {id} may have expired: no renewal was confirmed within its TTL")
                 raise

@@ -245,7 +245,7 @@ def is_stdout(name: str) -> bool:
     """Whether a path leads to the same file as standard output."""
     try:
         return sys.stdout is not None and os.path.samestat(os.stat(name), os.fstat(sys.stdout.fileno()))
-    except (OSError, ValueError):  # there is no such file, or stdout has no descriptor
+    except OSError, ValueError:  # there is no such file, or stdout has no descriptor
         return False
 
 

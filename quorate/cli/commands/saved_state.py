@@ -72,7 +72,7 @@ def reloaded(saved: Saved, factory: Callable[[], Any]) -> tuple[Any, bytes]:
             raise InvalidConfig("machine", factory, "a class with the methods snapshot() and restore(chunks)")
         core.restore(saved())
         return machine, b"".join(chunks_of(machine.snapshot()))
-    except (DamagedStorage, InvalidConfig):
+    except DamagedStorage, InvalidConfig:
         raise
     except Exception as error:
         raise MachineFailed(error) from error

@@ -88,7 +88,7 @@ class BoardProcess:
                 self.pid = None  # the process exited
         try:
             return ast.literal_eval(answer)
-        except (ValueError, SyntaxError):
+        except ValueError, SyntaxError:
             if answer.startswith(REFUSED):
                 raise Refused(answer.removeprefix(REFUSED)) from None
             raise NoResult(answer or f"{self.id} exited before it answered") from None
@@ -166,7 +166,7 @@ def _version(program: str) -> tuple[int, ...] | None:
             timeout=PROBE_TIMEOUT_S,
             check=False,
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     name, *version = ran.stdout.split() or [""]
     return tuple(map(int, version)) if ran.returncode == 0 and name == "micropython" else None

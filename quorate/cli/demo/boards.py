@@ -242,7 +242,7 @@ class _Play:
         async def status(board: BoardProcess) -> dict[str, Any] | None:
             try:
                 answer: dict[str, Any] = await board.ask("status()")
-            except (Refused, NoResult):
+            except Refused, NoResult:
                 return None
             return answer
 

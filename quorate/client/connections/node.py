@@ -505,7 +505,7 @@ class NodeConnection:
                         result = result_codec.decode(result)
             except RaftError as error:
                 reply(error, None)
-            except (ValueError, TypeError):
+            except ValueError, TypeError:
                 reply(_in_doubt_error(kind, f"{self.name} sent an answer that cannot be read"), None)
             else:
                 if self._candidate and kind not in _OF_NODE:

@@ -40,7 +40,7 @@ class Workforce(Protocol):
     def close(self) -> None: ...
 
 
-class Dispatcher(Generic[L]):
+class Dispatcher(Generic[L]):  # noqa: UP046 (as `Core`)
     """Runs calls on a core. This base class does so directly, in the calling thread.
 
     Args:

@@ -14,7 +14,6 @@ from quorate.actors.client.blocking_query import Waiter
 from quorate.actors.client.stale_read import StaleRead
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop, run
-from quorate.actors.runtime.native_threads import prepare_for_threads
 from quorate.client.dispatch import DispatchedWaiter, Dispatcher
 from quorate.client.links import Links
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
@@ -45,7 +44,6 @@ class KeyValueCalls:
     """The blocking calls that `Client`, `Member` and `LocalCluster` share."""
 
     def __init__(self, dispatcher: Dispatcher[Links]) -> None:
-        prepare_for_threads(self)
         self._async = AsyncKeyValueCalls(dispatcher, GEVENT)
 
     # Single keys
@@ -479,7 +477,6 @@ class AsyncKeyValueCalls:
     """
 
     def __init__(self, dispatcher: Dispatcher[Links], loop: Loop) -> None:
-        prepare_for_threads(self)
         self._dispatcher = dispatcher
         self.loop = loop
 

@@ -106,7 +106,7 @@ class _SharedWatch:
                 await self._follow()
             except Compacted:
                 pass
-            except (Unavailable, OutcomeUnknown, Overloaded, TooManyReads):
+            except Unavailable, OutcomeUnknown, Overloaded, TooManyReads:
                 await self._calls.loop.sleep(RETRY_S)
             except RaftError:
                 return  # the client is closed

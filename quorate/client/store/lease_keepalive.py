@@ -188,7 +188,7 @@ class LeaseKeepalive:
             try:
                 if not await self._renew(connect(), Deadline(max(0.0, self._until_s - asked_s))):
                     break
-            except (OutcomeUnknown, ResultNotKept, Unavailable):
+            except OutcomeUnknown, ResultNotKept, Unavailable:
                 await loop.sleep(RETRY_S)  # this attempt failed, but the next may succeed
             except RaftError:
                 break  # the lease has expired, or the client is closed

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
@@ -21,7 +21,6 @@ from .watches import BaseWatch, RestoreDetector
 
 _NO_OP = kv_transactions.encode([], [], [])
 
-W = TypeVar("W", bound=BaseWatch)
 _LeasePage = tuple[list[LeaseInfo], tuple[int, bytes] | None]
 
 
@@ -80,7 +79,7 @@ async def delete_prefix(calls: Store, prefix: bytes, allow_empty: bool, timeout:
     return total
 
 
-async def watch(
+async def watch[W: BaseWatch](
     calls: Store,
     kind: type[W],
     key: bytes | str | None,

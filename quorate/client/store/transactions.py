@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.errors import LeaseExpired
@@ -16,8 +16,6 @@ from quorate.raft.machines.kv_transactions import ABSENT, PRESENT, REVISION, VAL
 
 from .results import ttl_in_ms
 from .types import BaseLease, Item, lease_id
-
-T = TypeVar("T", bound="BaseTransaction")
 
 
 @dataclass(frozen=True)
@@ -161,7 +159,7 @@ class AsyncTransaction(BaseTransaction):
         return await self._commit(timeout)
 
 
-class BaseBatch(Generic[T]):
+class BaseBatch[T: "BaseTransaction"]:
     """Writes that are collected and then committed together.
 
     Attributes:

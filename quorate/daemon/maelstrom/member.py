@@ -188,5 +188,5 @@ class MaelstromTransport(Peers):
 def _frame_in(body: dict[str, Any]) -> bytes:
     try:
         return base64.b64decode(body["frame"], validate=True)
-    except (KeyError, TypeError, ValueError, binascii.Error):
+    except KeyError, TypeError, ValueError, binascii.Error:
         raise Refusal(NOT_OURS, "a frame in base64 is required") from None

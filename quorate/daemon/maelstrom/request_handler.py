@@ -191,7 +191,7 @@ class RequestHandler:
         if body["type"] == FORWARDED:
             try:
                 return self._machine.decode_result(_bytes_in(body, "result"))
-            except (_NoBytes, ValueError, IndexError):
+            except _NoBytes, ValueError, IndexError:
                 raise Failure(CRASH, f"{leader} sent a malformed response") from None
         if body.get("code") == TEMPORARILY_UNAVAILABLE:
             raise _Refused(f"{leader}: {body.get('text')}")
@@ -201,7 +201,7 @@ class RequestHandler:
 def _bytes_in(body: Body, field: str) -> bytes:
     try:
         return base64.b64decode(body[field], validate=True)
-    except (KeyError, TypeError, ValueError, binascii.Error):
+    except KeyError, TypeError, ValueError, binascii.Error:
         raise _NoBytes(f"the field {field!r} is required, in base64") from None
 
 

@@ -67,7 +67,7 @@ class StoredTasks:
                 if change.commit().succeeded:
                     return
                 raise JobLost(self.name, job.id)
-            except (Unavailable, OutcomeUnknown, Overloaded):
+            except Unavailable, OutcomeUnknown, Overloaded:
                 # Retry only a final result, since giving that up would run the task again. The record of a start is not
                 # retried, because a late duplicate could overwrite the result.
                 if job.lost or not record.finished_at:

@@ -95,7 +95,7 @@ class FramePipe:
         try:
             self._unpacker.feed(frame)
             batches = list(self._unpacker)
-        except (ValueError, msgpack.BufferFull):
+        except ValueError, msgpack.BufferFull:
             self.end()
             return
         for messages in batches:

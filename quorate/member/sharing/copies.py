@@ -327,7 +327,7 @@ class Copy:
         self.queued_bytes = 0
         self._sessions = sessions
         self._slicer = slicer
-        self._steps: Generator[None, None, None] | None = None  # while entries are applied in slices
+        self._steps: Generator[None] | None = None  # while entries are applied in slices
         self._expected = download.expected if self.is_replaying else ()  # the owner's checksums at a later entry
         self._level = FEATURE_LEVEL  # that of the entry which is being applied
         sessions.follow_levels(lambda index: self._level)

@@ -16,7 +16,6 @@ from pathlib import Path
 
 from quorate.actors.log import logger
 from quorate.actors.runtime import forks
-from quorate.actors.runtime.native_threads import start_thread
 from quorate.actors.storage.ownership import PROCESSES, SOCKET
 from quorate.actors.storage.real_disk import DirectoryInUse, held, make_directory
 from quorate.member.errors import in_use
@@ -46,9 +45,6 @@ class DirectoryRendezvous:
             self._open()
 
     def lock(self) -> bool:
-        if _is_too_late_for_threads():
-            self.roster.withdraw()
-            return False  # a member needs threads; another process can still serve this one's exit handlers
         try:
             self._open()
             return self._try_lock()
@@ -169,12 +165,3 @@ class DirectoryRendezvous:
             return True
         except OSError:
             return False
-
-
-def _is_too_late_for_threads() -> bool:
-    """Whether the interpreter refuses new threads because it exits, as Python 3.12 does."""
-    try:
-        start_thread(lambda: None)
-    except RuntimeError as error:
-        return "shutdown" in str(error)
-    return False

@@ -187,7 +187,7 @@ def _sweep(path: Path) -> bool:
             if not files.try_lock(file.fileno(), shared=True):
                 return True
             files.delete(path)
-    except (FileNotFoundError, PermissionError):  # another user's process is refused anyway
+    except FileNotFoundError, PermissionError:  # another user's process is refused anyway
         return False
     except OSError:
         return True

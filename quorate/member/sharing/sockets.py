@@ -84,7 +84,7 @@ class SocketPipe:
             batches = list(self._unpacker)
         except BlockingIOError:
             return
-        except (OSError, ValueError):
+        except OSError, ValueError:
             # A broken connection, or bytes that are not msgpack, count as the end.
             data = b""
             batches = []

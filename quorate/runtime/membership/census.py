@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Callable, Iterable
 from itertools import count
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from quorate.actors.address_book import MAX_PEERS
 from quorate.raft.membership import Configuration
@@ -16,9 +16,6 @@ from .origin import Origin, Parts
 
 QUESTIONS_PER_TIMEOUT = 4  # to each member of another cluster, for as long as its frames arrive
 MAX_OPEN_QUESTIONS = 32 * MAX_PEERS
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class Heard(NamedTuple):
@@ -139,7 +136,7 @@ class Census:
         )
 
 
-def _put(recent: dict[K, V], key: K, value: V, limit: int) -> None:
+def _put[K, V](recent: dict[K, V], key: K, value: V, limit: int) -> None:
     """Set an item, and drop the oldest one beyond a limit."""
     recent.pop(key, None)
     recent[key] = value

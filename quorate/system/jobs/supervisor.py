@@ -166,7 +166,7 @@ class Supervisor:
         while not self._orders.closed and self._orders.poll():
             try:
                 order, argument = self._orders.recv()
-            except (EOFError, OSError):  # the parent is dead
+            except EOFError, OSError:  # the parent is dead
                 self._orders.close()
                 order, argument = TERMINATE, None
             if order == DEADLINE:

@@ -97,7 +97,7 @@ def _check(type_name: str, bounds: Bounds, value: Any) -> None:
         wording, test, _ = _RULES[name]
         try:
             holds = test(parse(str(value)), limit if name == "timezone" else parse(str(limit)))
-        except (ArithmeticError, TypeError, ValueError):  # NaN, or a naive time and an aware one
+        except ArithmeticError, TypeError, ValueError:  # NaN, or a naive time and an aware one
             holds = False
         if not holds:
             raise Unacceptable(f"must {wording.format(limit)}")

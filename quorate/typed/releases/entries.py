@@ -81,7 +81,7 @@ def decode(payload: bytes) -> Mark | Seal | Switch | None:
     try:
         kind, *fields = msgpack.unpackb(payload)
         return _KINDS[kind](*fields) if tuple(map(type, fields)) == _TYPES[kind] else None
-    except (ValueError, TypeError, LookupError):
+    except ValueError, TypeError, LookupError:
         return None
 
 

@@ -197,7 +197,8 @@ class _KeptSources:
         with suppress(OSError):
             if Path(file).read_bytes() == self._sources[file]:
                 return None
-        return spec_from_file_location(name, file, loader=_KeptLoader(name, file, self._sources[file]))
+        loader: Any = _KeptLoader(name, file, self._sources[file])  # the stubs still ask for `load_module`
+        return spec_from_file_location(name, file, loader=loader)
 
 
 class _KeptLoader(SourceFileLoader):

@@ -26,7 +26,7 @@ _MUTABLE = (list, dict, set)
 _MUTATORS = {"add", "append", "clear", "discard", "extend", "insert", "pop", "remove", "setdefault", "update"}
 _WRAPPERS = (property, cached_property, classmethod, staticmethod, partial, MethodType)
 _VARIABLE_ACCESSES = ("LOAD_GLOBAL", "LOAD_NAME", "STORE_GLOBAL", "LOAD_DEREF", "STORE_DEREF")
-_ATTRIBUTE_ACCESSES = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR", "STORE_ATTR")
+_ATTRIBUTE_ACCESSES = ("LOAD_ATTR", "LOAD_SUPER_ATTR", "STORE_ATTR")
 _MISSING = object()
 
 

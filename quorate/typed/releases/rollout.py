@@ -282,7 +282,7 @@ class Rollout:
                 self._send(note.sender, PARTS, self._differences.answer(note.content))
             elif note.kind == PARTS:
                 self._differences.record(note.content)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             node.drop("malformed", "the content of a release note")
 
     def _send(self, member: str, kind: int, content: bytes) -> None:

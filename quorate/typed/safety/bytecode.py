@@ -21,7 +21,7 @@ ANYTHING = "__dict__"
 _LIBRARIES = sys.stdlib_module_names | {"quorate", "pydantic", "loguru"}
 _ALARMS = {"alarm", "cancel_alarm"}
 _LOADS = ("LOAD_FAST", "LOAD_DEREF", "STORE_FAST_LOAD_FAST")
-_ACCESSES = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR", "STORE_ATTR", "DELETE_ATTR", "COPY")
+_ACCESSES = ("LOAD_ATTR", "LOAD_SUPER_ATTR", "STORE_ATTR", "DELETE_ATTR", "COPY")
 
 
 @lru_cache(maxsize=16)
@@ -52,7 +52,7 @@ def alarm_methods(cls: type) -> list[str]:
     names = names_by_method(cls)
     codes = [code for name, method in _methods(cls) if names[name] & _ALARMS for code in nested(method)]
     steps = (step for code in codes for step in dis.get_instructions(code))
-    # A call uses LOAD_METHOD in Python 3.11, and later a flag, which `argrepr` adds to the name.
+    # A call sets a flag, which `argrepr` adds to the name.
     return sorted(names.keys() & {step.argrepr for step in steps if step.opname in ("LOAD_ATTR", "LOAD_SUPER_ATTR")})
 
 

@@ -223,7 +223,7 @@ def difference(one: bytes, two: bytes, *, other: str = "the key-value store") ->
     try:
         mine, theirs = (dict(unpack(each[LAYOUT_BYTES:])) for each in (one, two))
         names = sorted(name for name in {*mine, *theirs} - {ROWS} if mine.get(name) != theirs.get(name))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return ""
     return ", ".join("the alarms" if name == ALARMS else f"the field {name}" for name in names) or other
 
@@ -235,5 +235,5 @@ def _field_of(chunk: bytes) -> str | None:
     try:
         name: str | None = reader.unpack() if reader.read_array_header() else None
         return reader.unpack() if name in (LINKED, TABLE) else name
-    except (ValueError, msgpack.OutOfData):
+    except ValueError, msgpack.OutOfData:
         return None

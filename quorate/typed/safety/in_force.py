@@ -12,11 +12,10 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Sequence
+from functools import cached_property
 from typing import Any, Self
 
 from quorate.actors.errors import SchemaDiffers
-from quorate.actors.runtime.forks import lockless_property
-from quorate.actors.runtime.native_threads import prepare_for_threads
 
 from ..encoding import Unacceptable
 from ..kinds import Kind
@@ -55,7 +54,6 @@ class SchemaInForce:
     """
 
     def __init__(self, own: Specification) -> None:
-        prepare_for_threads(self)
         self.schema: Schema | None = None
         self.generation = 0
         self.unused: dict[Key, list[str]] = {}
@@ -83,7 +81,7 @@ class SchemaInForce:
         """Like `view`, but with the contested defaults, which JSON callers fill in for themselves."""
         return self.own.restricted(self.fit.restriction()) if self.contested and self.fit else self.view
 
-    @lockless_property
+    @cached_property
     def gaps(self) -> Gaps | None:
         """The calls that this class cannot replay; None until the first switch, or if the user accepts that."""
         if self.schema is None or self.shape is None or self.accepts_any:
@@ -166,7 +164,7 @@ class SchemaInForce:
         try:
             values = dict(zip(keys, unpack_request(body, MAX_COMMAND_VALUES), strict=True)) if special else {}
             used = [key for key in special if pack_state(values[key]) != self.schema.parts[owner][key[1]].default]
-        except (ValueError, TypeError, RecursionError, Unacceptable):
+        except ValueError, TypeError, RecursionError, Unacceptable:
             return request  # every member rejects it
         if not self._admits(name, used):
             return request  # rejected, as it will be once the removal is adopted
@@ -282,7 +280,7 @@ class SchemaInForce:
         """The highest machine version that may take effect: `migrate` must find the new fields in force."""
         return 0 if self.schema is None else self.schema.version
 
-    @lockless_property
+    @cached_property
     def _digest(self) -> bytes:
         own = self.own
         names = " ".join([own.machine.name, *sorted(own.extraction.drops)])
@@ -311,7 +309,7 @@ class SchemaInForce:
             seen, announced = sorted(set(digests)), sorted({name for names in affected for name in names})
             gone, used = ([list(key) for keys in each for key in keys] for each in (missing, marked))
             version = min(self.max_version, *versions)
-        except (ValueError, TypeError, LookupError):
+        except ValueError, TypeError, LookupError:
             return None
         is_complete = is_complete and len(current) > len(wishes)
         if len(seen) == 1 and is_complete:

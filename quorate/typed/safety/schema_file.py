@@ -51,7 +51,7 @@ def _means(entry: dict[str, Any], default: bytes | None) -> bool:
         return False
     try:
         return _normalized(entry["default"]) == _normalized(next(unpacker([default])))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
 
 

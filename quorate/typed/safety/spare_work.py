@@ -13,7 +13,7 @@ class SpareWork:
     """Runs one such job at a time, for a duty."""
 
     def __init__(self) -> None:
-        self._steps: Generator[None, None, None] | None = None
+        self._steps: Generator[None] | None = None
         self._slicer: Slicer
         self._due_ms = 0
 

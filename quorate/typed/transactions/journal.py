@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from itertools import chain, islice, repeat
-from typing import Any, ClassVar, TypeVar
-
-T = TypeVar("T")
+from typing import Any, ClassVar
 
 Step = tuple[Callable[[Any, Any, Any], object], Any, Any, Any]
 """Undoes one change: a function, and its arguments `(changed, where, old)`, as for `setattr`. `where` may be None.
@@ -84,7 +82,7 @@ def stable(items: Any) -> Iterable[Any]:
     return _handed_over(list(items)) if len(items) <= _FEW_ITEMS else chain.from_iterable(_stable_runs(items))
 
 
-def _stable_runs(items: Iterable[T]) -> Iterator[Iterable[T]]:
+def _stable_runs[T](items: Iterable[T]) -> Iterator[Iterable[T]]:
     rollbacks = Journal.rollbacks
     remaining = iter(items)
     count = 0
@@ -96,7 +94,7 @@ def _stable_runs(items: Iterable[T]) -> Iterator[Iterable[T]]:
             return
 
 
-def _handed_over(items: list[T]) -> Iterator[T]:
+def _handed_over[T](items: list[T]) -> Iterator[T]:
     """Keep no reference to an item that has been yielded: snapshots find shared objects by their reference counts."""
     items.reverse()
     return map(list.pop, repeat(items, len(items)))

@@ -8,7 +8,7 @@ from copy import deepcopy
 from enum import Enum, auto
 from itertools import islice
 from operator import is_
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from quorate.actors.runtime.disposal import dispose
 from quorate.actors.runtime.native_threads import original
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from ..carried import Carried
     from ..specification import Specification
 
-T = TypeVar("T")
 
 MAX_SEARCHED = 100_000  # objects; beyond that, checking the whole state is hardly slower
 
@@ -41,7 +40,7 @@ class SawDeleted(BaseException):
     """A call has been undone, because it met an item whose deletion was deferred. Repeat it with `eagerly`."""
 
 
-def eagerly(run: Callable[..., T], *arguments: Any) -> T:
+def eagerly[T](run: Callable[..., T], *arguments: Any) -> T:
     """Run a call whose deletions take effect at once. Undoing one takes as long as refilling the dict."""
     token = may_defer.set(False)
     try:
@@ -268,9 +267,6 @@ class Containers(Enum):
     JOURNALED = auto()
 
 
-_JOURNALED = Containers.JOURNALED  # looking up a member is slow in Python 3.11
-
-
 class Transactions:
     """The transactions of one replica.
 
@@ -318,7 +314,7 @@ class Transactions:
 
     def begin(self, fields: dict[str, Any], arguments: Sequence[Any], carried: Carried) -> Transaction | _Untracked:
         """Return the context in which a command or an alarm runs."""
-        if self.containers is not _JOURNALED:
+        if self.containers is not Containers.JOURNALED:
             if not self.are_on:
                 return _UNTRACKED
             self.prepare(fields, carried, may_pause=False)

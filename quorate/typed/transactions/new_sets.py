@@ -21,7 +21,7 @@ def sorted_if_new(value: Any) -> Any:
     is_statement = opname[caller.f_code.co_code[caller.f_lasti]] in ("STORE_ATTR", "STORE_SUBSCR")
     if sys.getrefcount(value) > _references_to_new_set(is_statement):
         return value
-    if sys.version_info >= (3, 14) and id(value) in map(id, caller.f_locals.values()):
+    if id(value) in map(id, caller.f_locals.values()):
         return value  # the caller has lent its variable's reference, without counting it twice
     return SortedSet(value)
 

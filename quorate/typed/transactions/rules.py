@@ -301,7 +301,7 @@ class RecordRule(Rule):
             for name, rule in zip(self._names, self._inner_rules(), strict=True):
                 if admission.is_strict or rule.has_containers:
                     self._admit_column(values, name, rule, admission)
-        except (AttributeError, Misfit):
+        except AttributeError, Misfit:
             return None  # `admit` names the field
         return values
 

@@ -271,7 +271,7 @@ class Operator:
         for mistake in [*mistakes, {"supported_level": survivor.level - 1}]:
             try:
                 recover(**right | mistake)
-            except (InvalidConfig, ProgramTooOld):
+            except InvalidConfig, ProgramTooOld:
                 continue
             raise InvariantError("M9", f"a recovery accepts {mistake}")
         disk.write(recover(**right))

@@ -24,7 +24,7 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 from urllib.request import urlopen
 
@@ -47,8 +47,6 @@ CLIENT_ROLES = {"reader", "client", "admin"}
 PAUSE_S = 5.0
 QUORUM_TIMEOUT_S = 60.0  # outlasts an election; quorate-backup.service limits the whole backup
 LATEST = "latest.backup"  # at the root of the bucket, where nothing expires
-
-T = TypeVar("T")
 
 
 class Settings(NamedTuple):
@@ -261,7 +259,7 @@ def member_process() -> int:
     return int(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
 
 
-def retry(action: Callable[[], T]) -> T:
+def retry[T](action: Callable[[], T]) -> T:
     """Call `action` until AWS is reachable and permits it, and return its result."""
     while True:
         try:
