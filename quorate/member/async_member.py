@@ -142,6 +142,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
                 self._loop.check_runs_here()
             else:
                 self._loop.bind()
+            self._lifecycle.read_machine()
             began_s = time.monotonic()
             if not self._lifecycle.settings.listen.is_literal:
                 await in_background(partial(self._lifecycle.wait_for_name, self._start_timeout))

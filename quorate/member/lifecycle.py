@@ -290,6 +290,16 @@ class Lifecycle:
             self._home = None
             self._is_open = True
 
+    def read_machine(self) -> None:
+        """Read the class for the name of its release, before `start` and in the caller's thread.
+
+        That runs its lazy imports. Another thread would wait forever for a module that the caller is still importing.
+        """
+        if isinstance(self.settings.machine_class, type):
+            from quorate.typed.releases.names import Name  # a program without a machine need not load that package
+
+            Name(self.settings.machine_class)
+
     def start(self, is_implicit: bool = False) -> None:
         """Run the member, or begin to attach to the process that does."""
         settings = self.settings

@@ -187,6 +187,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
             if self._must_defer:
                 self._defer()
                 return
+            self._lifecycle.read_machine()
             began_s = time.monotonic()
             if not self._lifecycle.settings.listen.is_literal:
                 background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))

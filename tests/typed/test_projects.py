@@ -348,3 +348,41 @@ def test_search_for_the_top_package_ends_at_a_root_that_has_an_init_file():
         project = Project({"__name__": "shop", "__file__": "/app/shop.py"}, 0)
 
     assert project.folder == os.path.abspath("/")
+
+
+@pytest.mark.parametrize(
+    ("lazy", "fee"),
+    [("import fees", "fees.FEE"), ("from fees import FEE", "FEE"), ("import rates.fees", "rates.fees.FEE")],
+)
+def test_constant_behind_a_lazy_import_counts_whether_or_not_it_was_used(checkouts, monkeypatch, lazy, fee):
+    fees = "import os\nFEE = os.environ['SHOP_FEE']"
+    files = {"shop.py": SHOP.format(f"lazy {lazy}", f"return {fee}"), "fees.py": fees, "rates/fees.py": fees}
+    files["rates/__init__.py"] = ""
+
+    def code(value, is_used):
+        monkeypatch.setenv("SHOP_FEE", value)
+        cls = checkouts.load(files)
+        if is_used:
+            eval(fee, vars(sys.modules["shop"]))
+        return Name(cls, has_project=True).code
+
+    assert code("10", is_used=False) == code("10", is_used=True) != code("12", is_used=False)
+
+
+def test_lazy_import_that_fails_leaves_the_name_to_the_files(checkouts):
+    assert "file shop.py" in checkouts.parts({"shop.py": SHOP.format("lazy import absent", "return absent.FEE")})
+
+
+def test_member_starts_during_the_import_of_a_module_that_its_machine_imports_lazily(tmp_path):
+    app = (
+        "import quorate, shop\nFEE = 7\n"
+        "with quorate.Member(shop.Shop, data_dir='data') as member:\n    print(member.calls.pay())"
+    )
+    write(tmp_path, {"app.py": app, "shop.py": SHOP.format("lazy import app", "return app.FEE")})
+    environment = os.environ | {"QUORATE_DEV": "1"}
+
+    ran = subprocess.run(
+        [sys.executable, "-c", "import app"], cwd=tmp_path, env=environment, capture_output=True, timeout=30
+    )
+
+    assert ran.stdout.split() == [b"7"], ran.stderr

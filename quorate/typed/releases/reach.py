@@ -13,7 +13,7 @@ from contextlib import suppress
 from enum import Enum
 from functools import cached_property, lru_cache, partial
 from inspect import getattr_static
-from types import CodeType, FunctionType, MappingProxyType, MethodType, ModuleType
+from types import CodeType, FunctionType, LazyImportType, MappingProxyType, MethodType, ModuleType
 from typing import Any, NamedTuple
 
 from ..safety.bytecode import nested
@@ -131,7 +131,7 @@ class Reach:
                 if use.is_filled:
                     self._filled.update(use.attributes)
                 if use.is_global and not use.variable.startswith("__"):
-                    self._follow(use, function.__globals__, function.__globals__.get(use.variable, _MISSING))
+                    self._follow(use, function.__globals__, _global(function, use.variable))
                 elif use.variable in cells:
                     with suppress(ValueError):  # the variable is unbound
                         self._follow(use, cells[use.variable], cells[use.variable].cell_contents)
@@ -159,7 +159,10 @@ class Reach:
         if name.startswith("__"):
             return _MISSING
         if issubclass(type(value), ModuleType):
-            return vars(value).get(name, _MISSING) if self._project.includes(vars(value)) else _MISSING
+            with suppress(Exception):  # it may be a lazy import that fails
+                if self._project.includes(vars(value)):
+                    return getattr(value, name)
+            return _MISSING
         if issubclass(type(value), type) and not name.isupper() and self._project.includes(namespace_of(value)):
             return own_attributes(value).get(name, _MISSING)
         with suppress(Exception):  # a proxy may have no target yet
@@ -170,6 +173,16 @@ class Reach:
             if not is_cached and self._project.includes(namespace_of(type(value))):
                 return vars(value)[name]
         return _MISSING
+
+
+def _global(function: FunctionType, name: str) -> Any:
+    """Return a global's value. A `lazy import` runs now, or the name would depend on what this process has used."""
+    names = function.__globals__
+    with suppress(Exception):
+        if type(names[name]) is LazyImportType:
+            names[name] = names[name].resolve()
+        return names[name]
+    return _MISSING
 
 
 def namespace_of(cls: type) -> Mapping[str, Any]:
@@ -199,7 +212,7 @@ def plain_text(value: Any, folder: str = "") -> str:
         items = [plain_text(each, folder) for each in value]
     elif cls in (set, frozenset):
         items = sorted(plain_text(each, folder) for each in list(value))
-    elif cls in (dict, MappingProxyType):  # sorted, because it may have been built from a set
+    elif cls in (dict, frozendict, MappingProxyType):  # sorted, because it may have been built from a set
         items = sorted(plain_text(each, folder) for each in list(value.items()))
     else:
         raise TypeError(cls)
