@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import partial
-from os.path import commonprefix
 from typing import Self
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.mirrors import AsyncMirror
-from quorate.client.store.scans import Pager
+from quorate.client.store.scans import Pager, common_prefix
 from quorate.client.store.types import Item
 from quorate.client.store.watches import Event
 
@@ -67,7 +66,7 @@ class PrefixCache:
         Without a deadline this waits indefinitely, even while the cluster is unavailable.
         """
         while self._unconfirmed:
-            prefix = commonprefix(list(self._unconfirmed)) or self._prefix
+            prefix = common_prefix(self._unconfirmed) or self._prefix
             try:
                 items, _ = await items_under(self._calls, prefix, partial(seconds_of, deadline))
             except Unavailable:

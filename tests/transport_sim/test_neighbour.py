@@ -1,6 +1,6 @@
 """A second cluster shares the network with the first: stray messages between them affect neither."""
 
-from os.path import commonprefix
+from itertools import takewhile
 
 import pytest
 
@@ -20,7 +20,8 @@ def run_beside(monkeypatch, origin, reached=lambda run: True, **settings):
 
 
 def shared_commands(run):
-    return len(commonprefix([run.cluster.checker.commands, run.neighbour.cluster.checker.commands]))
+    pairs = zip(run.cluster.checker.commands, run.neighbour.cluster.checker.commands, strict=False)
+    return sum(takewhile(bool, (ours == theirs for ours, theirs in pairs)))
 
 
 @pytest.mark.contract("M9")

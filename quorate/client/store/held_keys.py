@@ -7,7 +7,6 @@ watches, which are widened to a common prefix.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from os.path import commonprefix
 from weakref import WeakValueDictionary
 
 from quorate.actors.errors import Compacted, Unavailable
@@ -16,6 +15,7 @@ from quorate.actors.runtime.loop import Event, Stop
 from quorate.raft.errors import OutcomeUnknown, Overloaded, RaftError, TooManyReads
 
 from .protocols import Store
+from .scans import common_prefix
 
 MAX_WATCHES = 16
 READ_S = 5.0  # the timeout of one read
@@ -88,7 +88,7 @@ class _SharedWatch:
         self._is_started = False
 
     def overlap(self, key: bytes) -> int:
-        return len(commonprefix([self.prefix, key]))
+        return len(common_prefix([self.prefix, key]))
 
     def add(self, key: bytes, held: _HeldKey) -> None:
         self.keys[key] = held

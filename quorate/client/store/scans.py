@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Collection
+from itertools import takewhile
 from typing import Self
 
 from quorate.actors.arguments import as_bytes
@@ -107,3 +109,9 @@ class AsyncScan(BaseScan):
         if not self._items and not (await self._fill())._items:
             raise StopAsyncIteration
         return self._items.popleft()
+
+
+def common_prefix(keys: Collection[bytes]) -> bytes:
+    """Return the longest prefix of all these keys."""
+    first, last = min(keys), max(keys)
+    return bytes(each for each, _ in takewhile(lambda pair: pair[0] == pair[1], zip(first, last, strict=False)))
