@@ -43,7 +43,8 @@ def test_crash_at_any_operation_leaves_a_complete_directory_or_none():
 
     def crash(operation):
         for attempt, kept in enumerate((0.0, 0.6, 1.0)):
-            after = copy.deepcopy(disk, {id(crash): lambda operation: None})
+            after = copy.deepcopy(disk)
+            after.before = lambda operation: None
             after.crash(RandomSource(3 * len(found) + attempt), kept)
             try:
                 check(after)

@@ -81,7 +81,8 @@ def test_reboot_keeps_writes_acknowledged_after_a_process_crash():
         nonlocal stops, continued
         stops += 1
         rng = RandomSource(stops)
-        after = copy.deepcopy(disk, {id(stop): lambda operation: None})
+        after = copy.deepcopy(disk)
+        after.before = lambda operation: None
         if operation[0] == SYNC:
             after.fail_to_sync(operation[1], rng)
         while rng.happens(0.5):  # the next start fails, too
@@ -387,7 +388,8 @@ def test_startup_tolerates_cache_eviction_of_unsynced_data():
         if operation[0] != SYNC:
             return
         stops += 1
-        after = copy.deepcopy(disk, {id(stop): lambda operation: None})
+        after = copy.deepcopy(disk)
+        after.before = lambda operation: None
         after.fail_to_sync(operation[1], RandomSource(stops))
 
         def forget(operation):

@@ -103,7 +103,8 @@ def test_power_loss_during_a_step_loses_only_unsynced_entries(seed):
     def crash(operation):
         nonlocal crashes
         for attempt, kept in enumerate(KEPT):
-            after = copy.deepcopy(disk, {id(crash): lambda operation: None})
+            after = copy.deepcopy(disk)
+            after.before = lambda operation: None
             after.crash(RandomSource(crashes * len(KEPT) + attempt), kept)
             found = opened(after)
             assert any(is_left_of(found, stored, life.weakly_synced) for stored in life.possible), operation[:3]

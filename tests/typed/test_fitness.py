@@ -9,8 +9,8 @@ from quorate.typed.releases.fitness import MAX_STALENESS, Fitness
 from quorate.typed.releases.healing import MAX_HEALS, PERIOD_MS
 from quorate.typed.safety.notebook import Notebook
 from quorate.typed.safety.recorder import FLUSH_MS
+from tests.typed.in_force import OTHER, Replica
 from tests.typed.rollouts import new_shop
-from tests.typed.test_release_in_force import OTHER, Replica
 
 pytestmark = pytest.mark.contract("T5")
 

@@ -17,8 +17,8 @@ from quorate.typed.releases.rollout import MIXED_WARNING_MS, Rollout
 from quorate.typed.releases.switching import MARK_MS
 from quorate.typed.releases.trust import Contradiction, Provisional
 from tests.support.logs import captured_log
+from tests.typed.followers import OTHER, Replica
 from tests.typed.rollouts import new_shop
-from tests.typed.test_rollout import OTHER, Replica
 
 pytestmark = pytest.mark.contract("T5")
 

@@ -14,7 +14,7 @@ from quorate.typed.packing import pack_state
 from quorate.typed.safety import schema, schema_file
 from quorate.typed.safety.bytecode import ANYTHING, names_by_method
 from quorate.typed.safety.schema import FIELDS, VARYING
-from tests.typed.test_schema_parts import Methods
+from tests.typed.methods import Methods
 
 pytestmark = pytest.mark.contract("T4")
 

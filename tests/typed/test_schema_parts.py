@@ -8,6 +8,7 @@ from quorate.typed.packing import pack_state
 from quorate.typed.safety import schema_file
 from quorate.typed.safety.bytecode import ANYTHING, names_by_method
 from quorate.typed.safety.schema import COMMANDS, FIELDS, OPTIONAL, VARYING, Part, Schema, drop_name, label
+from tests.typed.methods import Methods
 
 pytestmark = pytest.mark.contract("T4")
 
@@ -58,24 +59,6 @@ def test_file_whose_type_lacks_its_owner_is_rejected():
 
     with pytest.raises(ValueError, match="does not match"):
         schema_file.decode(text.encode(), schema_with(None))
-
-
-class Methods:
-    def reads(self, other):
-        return self.total, print(other)
-
-    def calls(self):
-        return [self.reads(each) for each in "ab"]
-
-    def passes_itself(self):
-        print(self)
-
-    def takes_anything(*arguments):
-        pass
-
-    @property
-    def shown(self):
-        return self.total
 
 
 @pytest.mark.parametrize(

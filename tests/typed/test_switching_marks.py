@@ -6,8 +6,8 @@ from quorate.raft.features import RELEASE_LEVEL
 from quorate.typed.releases.entries import Mark, Seal, encode
 from quorate.typed.releases.in_force import Digest
 from quorate.typed.releases.switching import MARK_MS, MARK_PAUSE
+from tests.typed.leaders import NEW, Leader
 from tests.typed.rollouts import new_shop
-from tests.typed.test_switching import NEW, Leader
 
 pytestmark = pytest.mark.contract("T5")
 
