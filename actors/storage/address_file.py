@@ -14,6 +14,7 @@ from quorate.actors.address_book import Entry
 from quorate.actors.log import logger
 from quorate.raft.storage.codec import is_sealed, pack_text, seal, unpack_text
 from quorate.raft.storage.disk import perform, replacement
+from quorate.system.paths import is_file
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
@@ -61,7 +62,7 @@ def read(directory: Path) -> dict[str, Entry]:
 
     A damaged file does not stop the member, since the file holds only old addresses.
     """
-    if not (directory / FILE).is_file():
+    if not is_file(directory / FILE):
         return {}
     disk = ReadableDirectory(directory)
     try:

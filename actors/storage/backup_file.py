@@ -26,6 +26,7 @@ from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.fingerprint import EMPTY, extended
 from quorate.raft.storage.snapshots import MAGIC, PART, SnapshotFile, SnapshotWriter
 from quorate.system import files, loops
+from quorate.system.paths import exists, is_file
 
 from .real_disk import ReadableDirectory, WritableDirectory
 
@@ -136,9 +137,9 @@ def check_is_free(file: Path | BinaryIO, force: bool) -> None:
     """
     if not isinstance(file, Path):
         return
-    if file.exists() and not file.is_file():
+    if exists(file) and not is_file(file):
         raise NoOrdinaryFile(file)
-    if not force and (file.exists() or file.is_symlink()):
+    if not force and (exists(file) or file.is_symlink()):
         raise FileIsThere(file)
     if not files.is_valid_name(file.name):  # such as a time of day, whose colon NTFS reads as the start of a stream
         raise OSError(errno.EINVAL, "this system does not allow that file name; choose another", str(file))

@@ -12,6 +12,7 @@ from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
 from quorate.raft.storage.log import SEGMENT_BYTES, segment_bytes_for
+from quorate.system.paths import is_dir
 
 from . import first_limits
 from .directory import DirectoryStorage
@@ -143,8 +144,8 @@ class DirectoryFactory:
         """
         found = []
         to_clear = []
-        folders = self._directory.iterdir() if self._directory.is_dir() else ()
-        for folder in sorted(folder for folder in folders if folder.is_dir() and not is_unfinished(folder.name)):
+        folders = self._directory.iterdir() if is_dir(self._directory) else ()
+        for folder in sorted(folder for folder in folders if is_dir(folder) and not is_unfinished(folder.name)):
             identity = identity_of(folder)
             if identity is None:
                 continue  # unfinished, or not a data directory

@@ -15,6 +15,7 @@ from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.storage.codec import is_sealed, seal
 from quorate.raft.storage.disk import replacement
 from quorate.raft.storage.errors import DamagedStorage, NewerFormat
+from quorate.system.paths import is_file
 
 from .real_disk import ReadableDirectory
 
@@ -65,7 +66,7 @@ def read(directory: Path) -> SessionLimits | None:
     Raises:
         NewerFormat, DamagedStorage: see `decode`.
     """
-    if not (directory / FILE).is_file():
+    if not is_file(directory / FILE):
         return None
     disk = ReadableDirectory(directory)
     try:

@@ -20,6 +20,7 @@ from quorate.raft.storage.identity import FILE as IDENTITY
 from quorate.raft.storage.identity import Identity, read_identity
 from quorate.raft.storage.snapshots import PART
 from quorate.system.files import is_leftover, is_valid_name, open_file
+from quorate.system.paths import exists, is_dir, is_file
 
 from . import address_file, first_limits, notes_file, skipped
 from .real_disk import LOCK, ReadableDirectory, RealDisk, held
@@ -74,7 +75,7 @@ def check_is_vacant(directory: Path) -> None:
     """
     with suppress(FileNotFoundError):
         directory.stat()  # raises on a symlink loop, where `exists` returns False
-    if directory.exists() and not (directory.is_dir() and not any(directory.iterdir())):
+    if exists(directory) and not (is_dir(directory) and not any(directory.iterdir())):
         raise DirectoryInTheWay(directory)
 
 
@@ -85,7 +86,7 @@ def identity_of(directory: Path) -> Identity | None:
         NewerFormat, DamagedStorage: see `read_identity`.
         OSError: the directory cannot be read.
     """
-    if not directory.is_dir():
+    if not is_dir(directory):
         return None
     disk = ReadableDirectory(directory)
     try:
@@ -107,7 +108,7 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
         DirectoryInTheWay: the directory contains other files.
         OSError: the directory cannot be read.
     """
-    if not directory.is_dir():
+    if not is_dir(directory):
         return  # any error surfaces when the directory is created
     known = [os.path.realpath(file) for file in besides]
     for entry in sorted(directory.iterdir()):
@@ -150,7 +151,7 @@ def clear(directory: Path) -> None:
         DirectoryInUse: a node uses the directory; nothing was deleted.
         OSError: a file cannot be deleted.
     """
-    if not directory.is_dir():
+    if not is_dir(directory):
         return
     disk = RealDisk(directory)
     try:
@@ -185,14 +186,14 @@ def _is_ours(name: str) -> bool:
 
 
 def _lists_processes(folder: Path) -> bool:
-    if folder.name != PROCESSES or not folder.is_dir():
+    if folder.name != PROCESSES or not is_dir(folder):
         return False
     return all(_OF_PROCESSES.fullmatch(file.name) or is_leftover(file.name) for file in folder.iterdir())
 
 
 def _is_creation_leftover(file: Path) -> bool:
     """Whether a crash during the creation of a data directory may have left this file."""
-    if not file.is_file() or not _is_ours(file.name):
+    if not is_file(file) or not _is_ours(file.name):
         return (file.name == SOCKET and file.is_socket()) or _lists_processes(file)
     if file.name == notes_file.FILE:
         return notes_file.holds_notes(file)

@@ -19,6 +19,7 @@ from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.files import BALLAST
 from quorate.raft.storage.identity import FILE as IDENTITY
 from quorate.system import files
+from quorate.system.paths import exists, is_dir
 
 LOCK = "lock"
 ATTEMPTS = 5  # attempts to read the directory of a running member
@@ -185,7 +186,7 @@ class RealDisk(WritableDirectory):
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory.absolute())  # the program may change its working directory
-        if not (directory / IDENTITY).exists():
+        if not exists(directory / IDENTITY):
             make_directory(directory)
         self._lock = forks.withhold(files.open_file(directory / LOCK, os.O_RDWR | os.O_CREAT))
         try:
@@ -212,7 +213,7 @@ class RealDisk(WritableDirectory):
             path = self.directory / name
             if name == BALLAST or files.is_at(file, path):  # the ballast holds no data
                 continue
-            gone = path if self.directory.exists() else f"the data directory {self.directory}"
+            gone = path if exists(self.directory) else f"the data directory {self.directory}"
             raise StorageError(f"{gone} was deleted, moved or replaced while the member was running")
 
 
@@ -224,7 +225,7 @@ def held(directory: Path) -> Iterator[None]:
         DirectoryInUse: a node uses the directory.
         OSError: the directory cannot be read.
     """
-    if not (directory / LOCK).exists():  # a copied directory without a lock file: no node has opened it yet
+    if not exists(directory / LOCK):  # a copied directory without a lock file: no node has opened it yet
         yield
         return
     lock = files.open_file(directory / LOCK, os.O_RDONLY)
@@ -255,7 +256,7 @@ def read_with_retries[Found](
             return disk, read(disk)
         except DamagedStorage, FileNotFoundError:
             disk.close()
-            if attempt == ATTEMPTS - 1 or not directory.is_dir():
+            if attempt == ATTEMPTS - 1 or not is_dir(directory):
                 raise
         except BaseException:
             disk.close()
@@ -284,12 +285,12 @@ def make_directory(directory: Path, mode_above: int = 0o777) -> None:
 
 def _make_directory(directory: Path, mode: int, mode_above: int) -> None:
     above = directory.parent
-    if not directory.exists():  # this check comes first, since another process may create it at any moment
+    if not exists(directory):  # this check comes first, since another process may create it at any moment
         if above == directory:
             raise FileNotFoundError(errno.ENOENT, "there is no such drive", str(directory))
         _make_directory(above, mode_above, mode_above)
         directory.mkdir(mode, exist_ok=True)
-    elif not directory.is_dir():
+    elif not is_dir(directory):
         raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(directory))
     elif not os.access(above, os.R_OK | os.W_OK) or directory.stat().st_dev != above.stat().st_dev:
         return

@@ -19,6 +19,7 @@ from quorate.raft.storage.codec import is_sealed, seal
 from quorate.raft.storage.disk import perform, replacement
 from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.recovery import Recovered, recover
+from quorate.system.paths import is_file
 
 from .notes_file import forget_if_applied
 from .real_disk import ReadableDirectory, RealDisk, read_with_retries
@@ -49,7 +50,7 @@ def read(directory: Path) -> dict[int, int]:
     Raises:
         DamagedStorage: the file is damaged.
     """
-    if not (directory / FILE).is_file():
+    if not is_file(directory / FILE):
         return {}
     with closing(ReadableDirectory(directory)) as disk:
         data = disk.read(FILE, 0, _MAX_BYTES)

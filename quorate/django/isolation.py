@@ -15,6 +15,8 @@ from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from quorate.system.paths import exists
+
 if TYPE_CHECKING:
     from quorate.member.member import Member
 
@@ -74,7 +76,7 @@ class Isolation:
         if self._member is None:
             return
         lifecycle = self._member._lifecycle
-        is_unused = lifecycle.is_deferred and not lifecycle.settings.data_dir.exists()
+        is_unused = lifecycle.is_deferred and not exists(lifecycle.settings.data_dir)
         if not is_unused or os.getpid() not in self._directories:
             self._renew(self._member)
 

@@ -14,6 +14,7 @@ from quorate.raft.storage.errors import StorageError
 from quorate.runtime.errors import InvalidSetting
 from quorate.runtime.settings import DEFAULT, NOWHERE, Given, Settings
 from quorate.system import files, processes
+from quorate.system.paths import is_dir
 
 NAME = "quorate-dev"  # a directory records its member's name, so neither mode can open the other's
 FOLDER = ".quorate-dev"  # holds the default directories
@@ -100,7 +101,7 @@ def _may_hold(directory: Path, name: str, if_unknown: bool) -> bool:
     """Whether a directory has the state of the machine with this name."""
     from quorate.actors.storage.member_backup import stored_machine  # only a rename needs the offline tools
 
-    if not directory.is_dir():
+    if not is_dir(directory):
         return False
     try:
         stored = stored_machine(directory)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TextIO
 
 from . import files
+from .paths import exists, is_file
 
 
 @contextmanager
@@ -48,5 +49,5 @@ def replacing(path: Path, *, private: bool = False, durable: bool = True) -> Ite
 
 def check_replaceable(path: Path) -> None:
     """Raise `OSError` if `path` exists but is not a regular file: a device or pipe must not be replaced."""
-    if path.exists() and not path.is_file():
+    if exists(path) and not is_file(path):
         raise OSError(errno.EINVAL, "not a regular file")

@@ -10,6 +10,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from .paths import exists
+
 _FULL_SYNC = 51  # F_FULLFSYNC, which Python defines only on macOS
 _UNSUPPORTED = (errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
 _ZEROS_BYTES = 1 << 20
@@ -227,7 +229,7 @@ def clean_up(directory: Path) -> None:
         if found["name"] is None:
             with suppress(OSError):  # it disappears when its last reader closes it
                 path.unlink()
-        elif (directory / found["name"]).exists():
+        elif exists(directory / found["name"]):
             delete(path)
         else:
             replace(path, directory / found["name"])

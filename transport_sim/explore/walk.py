@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Self
 
+from quorate.system.paths import exists
 from quorate.transport_sim.workers import NoAnswer, Worker
 
 from . import checkpoint
@@ -137,7 +138,7 @@ class Walk:
         return late or limits.stopped()
 
     def _begin(self, pool: Shares) -> None:
-        restored = checkpoint.read(self._file) if self._file is not None and self._file.exists() else None
+        restored = checkpoint.read(self._file) if self._file is not None and exists(self._file) else None
         self._for_all = [(array("Q"), []) for _ in range(self.jobs)]
         if restored is None:
             pool.call_all("begin")

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from quorate.raft.errors import InvalidConfig, PortableError
+from quorate.system.paths import exists, is_file
 from quorate.transport_sim.checks.cost import Meter
 from quorate.transport_sim.histories.files import write_history
 from quorate.transport_sim.histories.operation import Operation
@@ -210,7 +211,7 @@ def _save_history(path: Path, operations: Iterable[Operation]) -> None:
 
 def _check_history_path(history: Path) -> None:
     """Check before the run that the history can be written, without touching an existing file."""
-    if history.exists() and not history.is_file():
+    if exists(history) and not is_file(history):
         return  # a device or a pipe is written directly
     try:
         check_writable(history)

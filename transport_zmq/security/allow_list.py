@@ -22,6 +22,7 @@ from typing import NamedTuple
 
 from quorate.actors.text_files import NotText, decoded
 from quorate.system import permissions
+from quorate.system.paths import exists, is_file
 from quorate.transport_zmq.errors import AllowListExposed, InvalidAllowList, KeyFileError
 
 from .keys import KEY_LENGTH, is_key
@@ -119,7 +120,7 @@ class AllowList:
         if self.path is None:
             return
         try:
-            if self._grants and self.path.exists() and not self.path.is_file():
+            if self._grants and exists(self.path) and not is_file(self.path):
                 raise KeyFileError(self.path, "not a regular file, so it cannot be reloaded")  # a pipe would block
             with open(self.path, "rb") as file:
                 status = os.fstat(file.fileno())

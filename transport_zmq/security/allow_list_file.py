@@ -8,6 +8,7 @@ from pathlib import Path
 from quorate.actors.text_files import decoded
 from quorate.system import permissions
 from quorate.system.atomic_file import replacing
+from quorate.system.paths import exists
 from quorate.transport_zmq.errors import InvalidAllowList, KeyFileError
 
 from .allow_list import AllowList, entry_in
@@ -38,7 +39,7 @@ def allow(path: Path, name: str, roles: Iterable[str], key: str) -> None:
         KeyFileError: the file cannot be read or written.
         InvalidAllowList: the new line would be invalid; nothing has changed.
     """
-    lines = _lines(path) if path.exists() else [HEADER]
+    lines = _lines(path) if exists(path) else [HEADER]
     entries = [entry_in(line) for line in lines]
     if not name.strip() or name.lstrip().startswith("#"):
         raise InvalidAllowList(path, len(lines) + 1, "a name must not be empty, or begin with #")
@@ -85,7 +86,7 @@ def _replace(path: Path, lines: list[str]) -> None:
 
     If `path` is a symlink, its target is replaced.
     """
-    if path.exists():
+    if exists(path):
         path = path.resolve()  # members may read the list through the symlink's target
     if not any(line.strip() for line in lines):
         lines = [HEADER]  # members refuse an empty file
@@ -93,7 +94,7 @@ def _replace(path: Path, lines: list[str]) -> None:
         with replacing(path, private=True) as new:
             new.write("\n".join(lines) + "\n")
             new.flush()
-            if path.exists():
+            if exists(path):
                 permissions.copy_access(path, Path(new.name))
             AllowList(Path(new.name))  # if it is invalid, the old file stays
     except OSError as error:

@@ -26,6 +26,7 @@ from quorate.micro.flash import fitting
 from quorate.raft.errors import InvalidConfig, PortableError
 from quorate.raft.membership import Configuration
 from quorate.system.atomic_file import replacing
+from quorate.system.paths import exists, is_dir, is_file
 from quorate.transport_zmq.errors import KeyFileError
 
 from .board_address import address_problem
@@ -79,9 +80,9 @@ class Mesh:
         self._boards: dict[str, BoardFile] = {}
         self._key_files: dict[Path, str] = {}
         self.members: dict[str, dict[str, Any]] = {}
-        if (directory / MEMBERS).exists():
+        if exists(directory / MEMBERS):
             self.members = read_members(directory / MEMBERS)
-        elif directory.exists() and not (directory.is_dir() and not any(directory.iterdir())):
+        elif exists(directory) and not (is_dir(directory) and not any(directory.iterdir())):
             raise MeshError(f"{directory} is not empty and has no {MEMBERS}; choose a new directory")
 
     @property
@@ -215,7 +216,7 @@ class Mesh:
             if id in without:
                 continue
             path = self._directory / id / (KEYS_FILE if member.get(SERVER) else BOARD_FILE)
-            if not path.exists():
+            if not exists(path):
                 raise KeyFileError(path, f"it is missing; restore it, or drop {id} with `quorate boards remove`")
             if member.get(SERVER):
                 self._key_files[path] = _text(path).rstrip("\n") + "\n"
@@ -231,9 +232,7 @@ class Mesh:
         taken = {id.casefold() for id in (MEMBERS, *self.members, *self._clients())}
         for id in ids:
             folder = self._directory / id
-            has_files = folder.is_file() or any(
-                (folder / name).exists() for name in (BOARD_FILE, KEYS_FILE, CLIENT_FILE)
-            )
+            has_files = is_file(folder) or any(exists(folder / name) for name in (BOARD_FILE, KEYS_FILE, CLIENT_FILE))
             if id.casefold() in taken or has_files:
                 raise MeshError(
                     f"{folder} already exists and will not be overwritten; choose another id, "
@@ -302,7 +301,7 @@ class Mesh:
     def _client_file(self, client: str, boards: Mapping[str, dict[str, Any]], moved: str | None) -> BoardFile:
         """Return a client's file, in step with the boards' files. One that was moved elsewhere is written again."""
         path = self._directory / client / CLIENT_FILE
-        file = BoardFile(path, None if path.exists() else {"id": client, "boards": {}})
+        file = BoardFile(path, None if exists(path) else {"id": client, "boards": {}})
         keys = {
             id: board["clients"][client]["key"] for id, board in boards.items() if client in board.get("clients", ())
         }
@@ -320,7 +319,7 @@ class Mesh:
         boards = {id: _validated(board) for id, board in self._boards.items()}
         files = [*self._boards.values(), *(self._client_file(client, boards, moved) for client in self._clients())]
         changed = {file.path: file.text for file in files if file.is_changed}
-        changed |= {path: text for path, text in self._key_files.items() if not path.exists() or text != _text(path)}
+        changed |= {path: text for path, text in self._key_files.items() if not exists(path) or text != _text(path)}
         _make_directory(self._directory)
         for path in changed:
             _make_directory(path.parent)
@@ -396,7 +395,7 @@ def _delete_files(folder: Path) -> None:
     try:
         for name in (BOARD_FILE, KEYS_FILE, CLIENT_FILE):
             (folder / name).unlink(missing_ok=True)
-        if folder.is_dir() and not any(folder.iterdir()):
+        if is_dir(folder) and not any(folder.iterdir()):
             folder.rmdir()
     except OSError as error:
         raise KeyFileError(folder, error.strerror or str(error)) from error

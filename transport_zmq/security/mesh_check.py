@@ -12,6 +12,7 @@ from quorate.micro import settings
 from quorate.micro.espnow import SCHEME as RADIO
 from quorate.micro.flash import fitting
 from quorate.raft.config import Config
+from quorate.system.paths import exists, is_dir
 from quorate.transport_zmq.errors import KeyFileError
 
 from .board_address import address_problem
@@ -36,9 +37,9 @@ def check_path(path: Path) -> Findings:
     try:
         if path.name == MEMBERS:
             path = path.parent
-        elif path.is_dir() and not (path / MEMBERS).exists():
-            path = next((path / name for name in (BOARD_FILE, CLIENT_FILE) if (path / name).exists()), path)
-        if path.is_dir():
+        elif is_dir(path) and not exists(path / MEMBERS):
+            path = next((path / name for name in (BOARD_FILE, CLIENT_FILE) if exists(path / name)), path)
+        if is_dir(path):
             _check_mesh(path, findings)
         elif path.name == CLIENT_FILE:
             ClientFile.read(path)
@@ -65,7 +66,7 @@ def _load(path: Path, findings: Findings) -> dict[str, Any] | None:
 
 
 def _check_mesh(directory: Path, findings: Findings) -> None:
-    members = read_members(directory / MEMBERS) if (directory / MEMBERS).exists() else {}
+    members = read_members(directory / MEMBERS) if exists(directory / MEMBERS) else {}
     servers = [id for id, member in members.items() if member.get(SERVER)]
     ids = {path.parent.name for path in directory.glob(f"*/{BOARD_FILE}")} | (members.keys() - servers)
     if not ids:

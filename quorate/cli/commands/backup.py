@@ -10,6 +10,7 @@ import click
 
 from quorate.actors.storage.backup_file import BackupFile, FileIsThere, path_of
 from quorate.cli.commands.offline import FORCE, exit_on_error, machine_option, progress
+from quorate.system.paths import is_dir
 
 from .asking import connected, fail, given_flags, with_client_options
 from .offline import backup_output, clean_up_on_signals, print_backup
@@ -64,7 +65,7 @@ def command(
         refuse_client_options("DIRECTORY")
     elif machine is not None:
         raise click.UsageError("--machine applies only to a data directory; give DIRECTORY before FILE")
-    elif name != "-" and Path(name).is_dir():
+    elif name != "-" and is_dir(Path(name)):
         raise click.UsageError(f"{Path(name)} is a directory; also give the FILE to write the backup to")
     with backup_output(name) as file:
         if directories:

@@ -19,6 +19,7 @@ from quorate.actors.storage.real_disk import DirectoryInUse, held
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.raft.errors import MachineDiffers
+from quorate.system.paths import exists, is_dir
 from quorate.typed.machine import Machine
 from quorate.typed.safety import schema_file
 from quorate.typed.safety.compatibility import Compatibility
@@ -63,7 +64,7 @@ def command(machine: object, data: Path | None, file: Path | None, write: bool) 
         raise click.UsageError("MODULE:NAME must be a subclass of quorate.Machine; other machines have no schema")
     path = file or Path(f"{machine.name}.schema.json")
     with exit_on_error(path, path):
-        is_recorded = path.exists()
+        is_recorded = exists(path)
         if not (is_recorded or write or (data and not file)):
             end(UNUSABLE, f"{path} does not exist; create it from the deployed class with --write, or give --schema")
         recorded = _read(machine, path) if is_recorded else None
@@ -121,11 +122,11 @@ def _replay(machine: type[Machine], data: Path) -> list[Finding]:
         cast(BinaryIO, tempfile.TemporaryFile()) as copy,
     ):
         try:
-            if data.is_dir():
+            if is_dir(data):
                 with held(data):
                     backup_directory(data, copy, make)
                 copy.seek(0)
-            with opened_backup(copy if data.is_dir() else data) as backup:
+            with opened_backup(copy if is_dir(data) else data) as backup:
                 typed = reloaded(backup.pieces, make)[0].__quorate__
                 findings += [("warning", each) for each in typed.schema.warnings()]
                 objection = typed.objection() or typed.schema.undeclared_rename()

@@ -13,6 +13,7 @@ from quorate.actors.text import one_line
 from quorate.cli.console import print_table
 from quorate.cli.options import JSON, PathType
 from quorate.system import shells
+from quorate.system.paths import exists
 from quorate.transport_zmq.errors import InvalidAllowList, TransportError
 from quorate.transport_zmq.security.allow_list import CLIENT, PEER, ROLES, AllowList
 from quorate.transport_zmq.security.allow_list_file import allow as put_on_list
@@ -71,7 +72,7 @@ def generate(file: Path, as_json: bool) -> None:
       2  FILE exists or cannot be written
     """
     pair = KeyPair.generate()
-    if file.exists():
+    if exists(file):
         refuse(f"{file} exists, and keys are never overwritten; choose another file")
     with _errors_in_one_line():
         pair.save(file)

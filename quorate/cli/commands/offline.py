@@ -28,6 +28,7 @@ from quorate.raft.storage.errors import DamagedStorage, NewerFormat, NoDataDirec
 from quorate.raft.storage.identity import FILE as IDENTITY
 from quorate.raft.storage.snapshots import PART
 from quorate.system import signals
+from quorate.system.paths import is_dir
 
 DAMAGED = 1
 UNUSABLE = 2
@@ -159,11 +160,11 @@ def _newer(file: Path, error: NewerFormat) -> str:
 
 def _no_data_directory(directory: Path, error: Exception) -> str:
     """Return the error message for a path that is not a data directory, suggesting a subdirectory that is."""
-    members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if directory.is_dir() else []
+    members = sorted(file.parent for file in directory.glob(f"*/{IDENTITY}")) if is_dir(directory) else []
     if members:
         return f"{directory} is not a data directory, but contains some; choose one, such as {members[0]}"
     if isinstance(error, OSError):
-        if directory.is_dir():
+        if is_dir(directory):
             return f"{error.filename}: {error.strerror}"
         return f"{directory}: {error.strerror}; give a node's data directory, such as data/n1"
     return f"{directory}: {error}"

@@ -18,6 +18,7 @@ from quorate.cli.options import PathType
 from quorate.client.client import Client
 from quorate.client.connections.remote import AnyMachine
 from quorate.client.store.as_json import as_value
+from quorate.system.paths import is_dir
 from quorate.transport_zmq.errors import NotAnswerable
 from quorate.typed.description import DESCRIBE_STATE, FORMAT
 from quorate.typed.json_snapshots import is_typed, snapshot_as_json
@@ -89,7 +90,7 @@ def _from_cluster(client: Client, timeout: float, only: str | None, factory: Fac
 
 def _from_source(file: Path | BinaryIO, only: str | None, factory: Factory | None) -> dict[str, Any]:
     with exit_on_error(path_of(file), path_of(file)):
-        if isinstance(file, Path) and file.is_dir():
+        if isinstance(file, Path) and is_dir(file):
             directory, file = file, io.BytesIO()
             with redirect_stdout(sys.stderr):  # the user's class may print
                 backup_directory(directory, file, factory)

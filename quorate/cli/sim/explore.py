@@ -14,6 +14,7 @@ import click
 
 from quorate.cli.console import figures_table, plain_console
 from quorate.cli.options import PathType
+from quorate.system.paths import exists
 
 from .options import JSON, Positive, refuse
 
@@ -136,7 +137,7 @@ def _merge_with_checkpoint(
     """Return the bounds and the number of processes; options that were not given come from the checkpoint."""
     from quorate.transport_sim.explore import checkpoint as checkpoints
 
-    if file is None or not file.exists():
+    if file is None or not exists(file):
         return bounds, jobs or os.cpu_count() or 1
     kept = checkpoints.read(file)
     by_default = click.core.ParameterSource.DEFAULT

@@ -24,6 +24,7 @@ from quorate.member.sharing.protocol import MAX_BACKLOG_BYTES, Message, Pipe, Re
 from quorate.member.sharing.rendezvous import DirectoryRendezvous
 from quorate.runtime.keys import MemberKeys
 from quorate.runtime.settings import Settings
+from quorate.system.paths import is_dir
 from quorate.transport_zmq.errors import CannotListen, InvalidSecret, KeyFileError
 from quorate.transport_zmq.security.allow_list import PEER
 from quorate.transport_zmq.sockets.address import Address
@@ -192,7 +193,7 @@ class SystemDialer:
     def connect_locally(self) -> Pipe | None:
         directory = self._settings.data_dir
         try:
-            if not directory.is_dir():
+            if not is_dir(directory):
                 return None  # the rendezvous would create it
             with closing(DirectoryRendezvous(directory)) as rendezvous:
                 return rendezvous.connect()

@@ -26,6 +26,7 @@ from gevent import Greenlet, Timeout, get_hub, spawn
 
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.system import local_sockets
+from quorate.system.paths import is_file
 
 from . import notices, sockets
 from .protocol import Message, Pipe
@@ -179,7 +180,7 @@ def _sweep(folder: Path) -> None:
     """Delete the notices of killed owners, since nothing else cleans this folder."""
     for path in folder.iterdir():
         with suppress(OSError):
-            if path.is_file() and path.stat().st_mtime < time.time() - STALE_S:
+            if is_file(path) and path.stat().st_mtime < time.time() - STALE_S:
                 _remove_if_stale(path)
 
 

@@ -20,6 +20,7 @@ from quorate.actors.storage.ownership import PROCESSES, SOCKET
 from quorate.actors.storage.real_disk import DirectoryInUse, held, make_directory
 from quorate.member.errors import in_use
 from quorate.system import files, local_sockets
+from quorate.system.paths import is_dir
 
 from . import private_place, unix
 from .protocol import Pipe
@@ -40,7 +41,7 @@ class DirectoryRendezvous:
         self._has_lock = False
         self._owning = ExitStack()
         with suppress(OSError):  # `lock` and `connect` try again, and have the error reported
-            if not directory.is_dir():
+            if not is_dir(directory):
                 make_directory(directory)
             self._open()
 

@@ -19,6 +19,7 @@ from quorate.actors.log import logger
 from quorate.actors.runtime import forks
 from quorate.actors.storage.ownership import PROCESSES
 from quorate.system import files, processes
+from quorate.system.paths import is_dir
 
 from .protocol import Edition, Presence, Role
 
@@ -72,7 +73,7 @@ class FileRoster:
         try:
             entry = self._create(Presence(self.pid, role, edition))
         except OSError as error:
-            if self._folder.parent.is_dir() and not isinstance(error, PermissionError):  # else the start says more
+            if is_dir(self._folder.parent) and not isinstance(error, PermissionError):  # else the start says more
                 logger.warning(
                     "cannot register this process in the data directory, so a process with other code may take the "
                     "member over while this one still runs: {}",
