@@ -135,8 +135,8 @@ PROGRAMS = {
     "mpremote": 'exec "{python}" -m tests.docs.mpremote "$@"',
     "pip": 'case "$*" in "install ." | "install . fastapi uvicorn" | "install mpremote" | "uninstall --yes quorate") ;;'
     ' "install .[gateway]" | "install . fastapi uvicorn httpx pytest") ;; *) exit 1 ;; esac',
-    "npm": 'test "$*" = "install openapi-fetch openapi-typescript typescript@5" &&'
-    ' ln -s "$PYTHONPATH/.gateway/node_modules" .',
+    "npm": 'case "$*" in "install openapi-fetch typescript") ln -s "$PYTHONPATH/.gateway/node_modules" . ;;'
+    ' "install --prefix generator openapi-typescript") ln -s "$PYTHONPATH/.gateway/generator" . ;; *) exit 1 ;; esac',
     "npx": 'exec "node_modules/.bin/$@"',
     "curl": 'exec {curl} --no-progress-meter "$@"',  # as in a terminal
     "uvicorn": 'exec "{python}" -m uvicorn "$@"',

@@ -7,6 +7,7 @@ from tests.support.programs import unavailable
 
 FETCHED = Path(__file__).resolve().parents[2] / ".gateway"
 NODE_MODULES = FETCHED / "node_modules"
+GENERATOR = FETCHED / "generator/node_modules/.bin/openapi-typescript"
 SCHEMATHESIS = FETCHED / "python/bin/schemathesis"
 
 

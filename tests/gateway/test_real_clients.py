@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs import pages
-from tests.gateway.programs import NODE_MODULES, SCHEMATHESIS, require_programs
+from tests.gateway.programs import GENERATOR, NODE_MODULES, SCHEMATHESIS, require_programs
 from tests.gateway.served import Gateway, connect, one_member
 from tests.support import timeouts
 from tests.support.daemons import CLEAN_ENV
@@ -61,13 +61,13 @@ def test_generated_typescript_client_is_typed_and_works(url, tmp_path):
     folder = shutil.copytree(HERE / "typescript", tmp_path / "typescript")
     (folder / "node_modules").symlink_to(NODE_MODULES)
     options = ("--output", "quorate.d.ts", "--default-non-nullable=false")
-    generated = run(NODE_MODULES / ".bin/openapi-typescript", f"{url}/openapi.json", *options, cwd=folder)
+    generated = run(GENERATOR, f"{url}/openapi.json", *options, cwd=folder)
     assert generated.returncode == 0, generated.stderr
 
     sources = ("client.mts", "mistakes.mts")
-    checks = ("--strict", "--skipDefaultLibCheck")  # only TypeScript's own declarations are skipped
+    checks = ("--noEmit", "--strict", "--skipDefaultLibCheck")  # only TypeScript's own declarations are skipped
     compiled = run(NODE_MODULES / ".bin/tsc", *checks, "--module", "nodenext", *sources, cwd=folder)
-    ran = run("node", "client.mjs", url, cwd=folder)
+    ran = run("node", "client.mts", url, cwd=folder)
 
     lines = enumerate((folder / "mistakes.mts").read_text().splitlines(), 1)
     wrong = {("mistakes.mts", str(number)) for number, line in lines if line.endswith("// wrong")}
