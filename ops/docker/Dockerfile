@@ -1,20 +1,11 @@
 # The daemon as an image: podman build -t quorate -f ops/docker/Dockerfile .
 # docs/containers.md says how to run it.
 
-# Any Debian or Ubuntu whose Python is 3.11 or newer.
-ARG BASE=debian:bookworm-slim
+# Any variant of the official image of Python 3.15 that is based on Debian.
+ARG BASE=python:3.15-slim
 
-FROM ${BASE} AS python
-# hadolint ignore=DL3008 # Debian keeps only the newest version of a package, which has the security fixes
-RUN apt-get update \
-    && apt-get install -y --no-install-recommends python3 \
-    && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log
-
-FROM python AS build
-# hadolint ignore=DL3008 # as above
-RUN apt-get update \
-    && apt-get install -y --no-install-recommends python3-venv \
-    && python3 -m venv /tools \
+FROM ${BASE} AS build
+RUN python3 -m venv /tools \
     && python3 -m venv --without-pip /opt/quorate
 ENV PIP="/tools/bin/python -m pip --disable-pip-version-check --no-cache-dir" \
     INTO="--python /opt/quorate/bin/python"
@@ -28,7 +19,11 @@ RUN $PIP wheel --no-index --no-deps --no-build-isolation --check-build-dependenc
     && $PIP $INTO install --no-compile --no-index "$(echo /wheel/*.whl)[gateway,tracing]" \
     && python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/quorate/lib
 
-FROM python
+FROM ${BASE}
+# The base's pip would install where /opt/quorate does not look. The base also has no bytecode, and a member cannot
+# write any, so each command and health check would compile the standard library again.
+RUN rm -rf /usr/local/bin/pip* /usr/local/lib/python3*/site-packages/pip* \
+    && python3 -m compileall -q -f -j 0 --invalidation-mode unchecked-hash /usr/local/lib/python3.*/
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="One member of a replicated key-value store, or of your own state machine" \
       org.opencontainers.image.licenses="Apache-2.0" \

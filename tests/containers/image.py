@@ -10,7 +10,7 @@ from tests.containers.podman import FETCHED, podman
 from tests.support.daemons import CHECKOUT
 
 COMMAND = ("build", "-t", "quorate", "-f", "ops/docker/Dockerfile", ".")
-BASE = "debian:bookworm-slim"
+BASE = "python:3.15-slim"
 NAME = "localhost/quorate:latest"
 ENVIRONMENT = {**os.environ, "BUILDAH_FORMAT": "docker"}  # keeps the health check, as `docker build` does
 CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")

@@ -13,6 +13,12 @@ from tests.support.waiting import until
 MAX_BYTES = 150_000_000
 ALONE = ("-e", "QUORATE_NAME=n1", "-e", "QUORATE_PEERS=n1=127.0.0.1:7101", "-e", "QUORATE_INSECURE_BIND=true")
 PROXY = ("-e", "http_proxy=http://127.0.0.1:9")  # as hosts give theirs to all containers; nobody is there
+UNCOMPILED = """
+import importlib.util, os, pathlib, sysconfig
+files = [file for name in ("stdlib", "purelib") for file in pathlib.Path(sysconfig.get_path(name)).rglob("*.py")]
+assert pathlib.Path(os.__file__) in files
+print([file for file in files if not os.path.exists(importlib.util.cache_from_source(file))])
+"""
 
 
 def test_image_is_small():
@@ -24,6 +30,15 @@ def test_image_has_the_package_version_and_supports_tracing():
     labels = json.loads(podman("image", "inspect", "--format", "{{json .Labels}}", image()))
     assert podman("run", "--rm", image(), "--version").endswith(f" {labels['org.opencontainers.image.version']}")
     podman("run", "--rm", "--entrypoint", "python3", image(), "-c", "import quorate.actors.tracing.spans")
+
+
+def test_image_has_no_pip():
+    assert attempt("run", "--rm", "--entrypoint", "sh", image(), "-c", "command -v pip pip3").stdout == ""
+    assert "No module named pip" in attempt("run", "--rm", "--entrypoint", "python3", image(), "-m", "pip").stderr
+
+
+def test_every_module_has_bytecode():
+    assert podman("run", "--rm", "--entrypoint", "python3", image(), "-c", UNCOMPILED) == "[]"
 
 
 @pytest.mark.parametrize(
