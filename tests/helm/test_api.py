@@ -22,13 +22,6 @@ def certify(folder, name, *options):
     subprocess.run([*request.split(), *files.split(), *options], cwd=folder, check=True, capture_output=True)
 
 
-def context_of_python_3_13(cafile):
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(cafile)
-    context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
-    return context
-
-
 @pytest.mark.parametrize("issuer", ["ca", "stranger"])
 def test_only_the_clusters_ca_is_trusted_and_it_needs_no_key_usage(issuer, tmp_path, monkeypatch):
     for name in {"ca", issuer}:
@@ -39,7 +32,6 @@ def test_only_the_clusters_ca_is_trusted_and_it_needs_no_key_usage(issuer, tmp_p
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / "server.crt", tmp_path / "server.key")
     monkeypatch.setattr(api, "ACCOUNT", tmp_path)
-    monkeypatch.setattr(ssl, "create_default_context", context_of_python_3_13)
 
     with HTTPServer(("127.0.0.1", 0), NotFound) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
