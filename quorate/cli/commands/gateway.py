@@ -27,11 +27,11 @@ from .settings_options import refuse
 # The extra "gateway": each library's lowest version, and the first that is too new.
 LIBRARIES = {
     "fastapi": ("0.135", "1"),
-    "httptools": ("0.6.4", "1"),
-    "pydantic": ("2.9", "3"),
+    "httptools": ("0.9", "1"),
+    "pydantic": ("2.14", "3"),
     "starlette": ("0.46", "2"),
     "uvicorn": ("0.59", "0.60"),
-    "uvloop": ("0.21", "1"),
+    "uvloop": ("0.23", "1"),
 }
 
 _ORIGIN = re.compile(r"[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?")
