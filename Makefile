@@ -37,7 +37,7 @@ test-long: $(VENV)/.test ## Run a short form of each real thing: seeds, faults, 
 test-extended: $(VENV)/.test ## Run the tests that CI leaves to the night (ARGS=tests/windows for a part)
 	$(BIN)/python -m pytest --durations 20 --tier extended -n 4 --dist loadgroup --no-loadscope-reorder $(ARGS)
 
-versions: $(VENV)/.test ## Try the oldest and the newest versions of Python and of all libraries
+versions: $(VENV)/.test ## Try the oldest and the newest versions of all libraries
 	tests/versions/run
 
 record: $(VENV)/.test ## Bring up to date what tests remember, after a change of the core or the simulator

@@ -1,4 +1,4 @@
-"""Annotations may name what is defined further down. `tests/versions/run` repeats this with lazy ones (PEP 649)."""
+"""Annotations may name what is defined further down."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""A gateway and rate limits. `tests/versions/run` runs this with the oldest versions that their extras allow.
+"""A gateway and rate limits. `tests/versions/run` runs this with the oldest and the newest versions of their extras.
 
 It catches the use of a newer interface. Before you lower a bound, also run `tests/gateway` with that version.
 """

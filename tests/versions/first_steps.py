@@ -77,11 +77,7 @@ def daemons(folder):
 
 
 def main():
-    print(
-        f"Python {sys.version.split()[0]}:",
-        ", ".join(f"{name} {version(name)}" for name in NAMES),
-        file=sys.stderr,
-    )
+    print(", ".join(f"{name} {version(name)}" for name in NAMES), file=sys.stderr)
     with tempfile.TemporaryDirectory() as folder:
         daemons(Path(folder))
         with LocalCluster(3, directory=Path(folder) / "embedded") as cluster:

@@ -4,5 +4,5 @@ import subprocess
 from pathlib import Path
 
 
-def test_oldest_and_newest_versions_of_python_and_the_libraries_work():
+def test_oldest_and_newest_versions_of_the_libraries_work():
     subprocess.run([Path(__file__).with_name("run")], check=True)

@@ -1,4 +1,4 @@
-"""Tests that need Python 3.14. pytest does not collect a file of this name by itself; `run` names it."""
+"""`type` statements in machines, and lazy annotations in what pydantic and the simulator read."""
 
 import re
 import subprocess
@@ -203,6 +203,7 @@ def test_forest(simulation):
 """
 
 
+@pytest.mark.system
 def test_simulator_copies_local_classes_and_aliases_to_its_second_process(tmp_path):
     (tmp_path / "test_forest.py").write_text(source_of(SIMULATED))
     ran = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True)
