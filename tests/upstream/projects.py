@@ -1,7 +1,7 @@
 """Runs other projects' own tests against our back ends, from the source distributions that `fetch` has unpacked.
 
 The modules in `suites/` import those tests and point them at Quorate. They run in a pytest of their own, because each
-project needs its own import path, and Django 6 a newer Python.
+project needs its own import path.
 """
 
 import json
@@ -25,10 +25,9 @@ TIMEOUT_S = 900
 
 @dataclass(frozen=True)
 class Project:
-    """A source distribution, the interpreter that runs it, and its folders that go on the import path."""
+    """A source distribution, and its folders that go on the import path."""
 
     name: str
-    python: Path
     folders: tuple[str, ...]
 
     def __str__(self):
@@ -56,7 +55,7 @@ class Project:
         with TemporaryDirectory() as directory:
             report = Path(directory, "report.xml")
             done = subprocess.run(
-                [self.python, "-m", "pytest", "-c", SUITES / "pytest.ini", f"--junitxml={report}", *arguments],
+                [sys.executable, "-m", "pytest", "-c", SUITES / "pytest.ini", f"--junitxml={report}", *arguments],
                 cwd=directory,
                 env=variables | (environment or {}),
                 stdout=subprocess.PIPE,
@@ -73,9 +72,9 @@ class Project:
         assert len(tests) >= at_least
 
 
-DJANGO_5 = Project("django-5", Path(sys.executable), (".", "tests"))
-DJANGO_6 = Project("django-6", FETCHED / "python" / "bin" / "python", (".", "tests"))
-LIMITS = Project("limits", Path(sys.executable), (".",))
+DJANGO_5 = Project("django-5", (".", "tests"))
+DJANGO_6 = Project("django-6", (".", "tests"))
+LIMITS = Project("limits", (".",))
 
 
 def require_fetched():
