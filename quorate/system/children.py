@@ -26,8 +26,6 @@ Main = Callable[[Pipe, Pipe], None]
 
 FORK_IS_SAFE = sys.platform not in ("darwin", "win32")  # the system libraries of macOS do not survive a fork
 
-_MAX_WINDOWS_PIPES = 60  # that one call can wait for, before Python 3.13
-_PIPE_POLL_S = 0.02
 _PARENT_POLL_S = 0.2
 
 
@@ -82,11 +80,8 @@ def fork(main: Main, *, quiet: bool) -> Child:
 
 
 def wait(children: Sequence[Child], timeout_s: float | None) -> None:
-    """Wait until one of the children has sent something or has exited. May return early."""
-    if sys.platform == "win32" and len(children) > _MAX_WINDOWS_PIPES:
-        sleep(_PIPE_POLL_S)
-    else:
-        connection.wait([child.reader for child in children], timeout_s)
+    """Wait until one of the children has sent something or has exited."""
+    connection.wait([child.reader for child in children], timeout_s)
 
 
 def _start(command: list[str], pipes: list[int], environment: dict[str, str], quiet: bool) -> subprocess.Popen[bytes]:

@@ -9,10 +9,10 @@ from importlib.util import module_from_spec
 from typing import Any
 
 if sys.platform == "win32":
-    read_ns = time.perf_counter_ns
+    read_ns = time.monotonic_ns
 
     def now_ms() -> int:
-        """Return the time of a monotonic clock. Before Python 3.13, `time.monotonic` ticks only every 16 ms here."""
+        """Return the time of a monotonic clock."""
         return read_ns() // 1_000_000
 
 else:
