@@ -43,6 +43,6 @@ def test_tutorial_runs_as_written(wine):
             assert missing(block.text, printed[number - 1]) is None, f"line {block.line}: {printed[number - 1]}"
     assert "platform win32" in "".join(printed.values())
     for name in ("n1", "n2", "n3"):
-        log = (wine.folder / f"page/{name}.log").read_text(encoding="cp1252")
+        log = (wine.folder / f"page/{name}.log").read_text(encoding="utf-8")
         assert "Application shutdown complete" in log
         assert "Traceback" not in log, log

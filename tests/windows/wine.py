@@ -54,7 +54,7 @@ class Wine:
         self.environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(prefix),
-            "LANG": "C.UTF-8",  # for the names of files; Python's default encoding is cp1252 all the same
+            "LANG": "C.UTF-8",  # for the names of files; the locale's encoding is cp1252 all the same
             "TMPDIR": cleanup.enter_context(TemporaryDirectory()),  # for the server's socket
             "WINEPREFIX": str(prefix),
             "WINEDEBUG": "-all",
