@@ -201,6 +201,12 @@ class Machine:
         status = "json.load(urllib.request.urlopen('http://127.0.0.1:7301/status'))"
         self.waits_for(f"python3 -c \"import json, urllib.request; assert not {status}['leader']\"")
 
+    def python_version(self):
+        """The minor version of the Python that runs its member, such as "3.15"."""
+        process = self.run("systemctl", "show", "--property=MainPID", "--value", "quorate").strip()
+        python = self.run("cat", f"/proc/{process}/cmdline").partition("\0")[0]
+        return self.run(python, "-c", "import sysconfig; print(sysconfig.get_python_version())").strip()
+
     def nft(self, rules):
         subprocess.run([*self.nsenter, "nft", "--file", "-"], input=rules, text=True, check=True)
 

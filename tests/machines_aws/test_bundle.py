@@ -1,4 +1,4 @@
-"""`ops/terraform/bundle.py` rejects a state machine that members could not load."""
+"""`ops/terraform/bundle.py` says why it cannot pack a bundle that members could run."""
 
 import shutil
 import subprocess
@@ -7,6 +7,17 @@ import sys
 from tests.docs.pages import CHECKOUT
 from tests.machines_aws.machines import FETCHED, HERE, needs
 
+PACKER = CHECKOUT / "ops" / "terraform" / "bundle.py"
+
+
+def test_missing_micromamba_is_reported(tmp_path):
+    done = subprocess.run(
+        [sys.executable, PACKER, tmp_path / "bundle.tar"], env={"PATH": str(tmp_path)}, capture_output=True, text=True
+    )
+
+    assert done.returncode == 1
+    assert done.stderr.startswith("micromamba is not on PATH.")
+
 
 def test_undeclared_dependency_is_reported_before_anything_is_packed(tmp_path):
     if not FETCHED.exists():  # a sign that pip can reach a package index
@@ -14,10 +25,9 @@ def test_undeclared_dependency_is_reported_before_anything_is_packed(tmp_path):
     project = shutil.copytree(HERE / "project", tmp_path / "project")
     settings = project / "pyproject.toml"
     settings.write_text(settings.read_text().replace(', "roman"', ""))
-    packer = CHECKOUT / "ops" / "terraform" / "bundle.py"
 
     done = subprocess.run(
-        [sys.executable, packer, "--project", project, "--machine", "tickets:Tickets", tmp_path / "bundle.tar"],
+        [sys.executable, PACKER, "--project", project, "--machine", "tickets:Tickets", tmp_path / "bundle.tar"],
         capture_output=True,
         text=True,
     )

@@ -42,6 +42,16 @@ def machines(tmp_path_factory):
         machines.close()
 
 
+def test_member_serves_on_the_bundled_python(machines):
+    machine = machines.running["n1"]
+    # These need libraries from the bundle, and its certificates are found only if it was built for this path.
+    check = "import bz2, ctypes, lzma, sqlite3, ssl; assert ssl.create_default_context().get_ca_certs()"
+
+    assert machine.python_version() == "3.15"
+    assert machine.members() == (True, INITIAL_MEMBERS)
+    machine.run("runuser", "-u", "quorate", "--", "/opt/quorate/bin/python", "-c", check)
+
+
 def test_the_user_data_and_the_units_are_valid(machines):
     machine = machines.running["n1"]
 

@@ -66,6 +66,7 @@ def test_old_endpoints_work_after_one_of_their_members_is_removed(machines, writ
 def test_replaced_instance_leads_and_backs_up_among_old_ones(machines, writes):
     new = machines.replace("n1", ["n1", "n2"])
     new.serves()
+    assert (new.python_version(), machines.running["n2"].python_version()) == ("3.15", "3.11")
     writes("n1")
 
     for machine in machines.running.values():

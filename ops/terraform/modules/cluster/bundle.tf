@@ -1,4 +1,4 @@
-# Quorate from this checkout, and the custom state machine if there is one, packed here and installed by the instances.
+# Python, Quorate from this checkout, and any custom state machine, packed here and installed by the instances.
 # The bundle is rebuilt when a source file changes. Running instances keep what they have installed.
 
 locals {

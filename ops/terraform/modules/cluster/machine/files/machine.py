@@ -11,8 +11,6 @@ The volume has all that the member must not lose:
 The parameters are `members/ID`, a public key, and `clients/NAME`, roles and a public key.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
