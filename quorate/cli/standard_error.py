@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from typing import Any
 
+from quorate.actors.text import without_secrets
 from quorate.system import streams
 
 TIMEOUT_S = 2.0  # write timeout
@@ -38,7 +39,5 @@ class _Redacting:
         return getattr(self._stream, name)
 
     def write(self, text: str) -> int:
-        from quorate.actors.text import without_secrets  # imported lazily: most commands print no error
-
         self._stream.write(without_secrets(text))
         return len(text)
