@@ -23,6 +23,9 @@ PREVIOUS_LEVEL = LEVELS[PREVIOUS]
 PROGRAMS = Path(__file__).with_name("programs")
 """What the tests run under the releases. It is on each one's path, and may use that release's import names."""
 
+PYTHON = "3.11"
+"""What the releases run on, so that each upgrade changes Python too."""
+
 INSTALL_S = 300.0
 PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
 
@@ -81,7 +84,7 @@ def _output(process, what):
 
 def released(commit):
     """Return a release, installed from its commit into an environment of its own; once for each clone."""
-    folder = CHECKOUT / ".venv" / f"released-{commit}-{sys.implementation.cache_tag}"
+    folder = CHECKOUT / ".venv" / f"released-{commit}-{PYTHON}"
     python, complete = folder / "environment" / "bin" / "python", folder / "complete"
     folder.parent.mkdir(exist_ok=True)
     with open(folder.parent / "released.lock", "w") as lock:
@@ -107,11 +110,21 @@ def extract(commit, folder, *paths):
 
 def _install(commit, folder, python):
     sources = extract(commit, folder / "sources")
-    _done(sys.executable, "-m", "venv", "--without-pip", folder / "environment")
+    _done(_old_python(folder.parent), "-m", "venv", "--without-pip", folder / "environment")
     # A build environment and bytecode for modules that nobody imports would nearly double the time.
     pip = (sys.executable, "-m", "pip", "--quiet")
     _done(*pip, "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", folder, sources)
     _done(*pip, "--python", python, "install", "--no-compile", *folder.glob("*.whl"))
+
+
+def _old_python(parent):
+    prefix = parent / f"python-{PYTHON}"
+    if not (prefix / "complete").exists():
+        shutil.rmtree(prefix, ignore_errors=True)
+        channel = "--override-channels", "--channel", "conda-forge"
+        _done("micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *channel, f"python={PYTHON}")
+        (prefix / "complete").touch()
+    return prefix / "bin" / "python"
 
 
 def _done(*command):
