@@ -56,8 +56,9 @@ class Outcome(NamedTuple):
 
 
 def request(line: str, body: bytes = b"", headers: str = "") -> bytes:
-    """Return a request with two headers besides the given ones."""
-    head = f"{line} HTTP/1.1\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n{headers}\r\n"
+    """Return a request with three headers besides the given ones."""
+    fields = f"Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n{headers}"
+    head = f"{line} HTTP/1.1\r\n{fields}\r\n"
     return head.encode() + body
 
 
@@ -84,7 +85,7 @@ def bursts(random: Random, crowd: int, secrets: Secrets) -> list[list[bytes]]:
     cheap = [
         get,
         listing,
-        request("GET /v1/health", headers="A: b\r\n" * near(LIMITS.headers - 3)),
+        request("GET /v1/health", headers="A: b\r\n" * near(LIMITS.headers - 4)),
         long_head,
         request("POST /v1/txn", b"[" * depth + b"]" * depth),
     ]

@@ -1,10 +1,13 @@
 """Commands and scripts are guests, and the system checks explain wrong settings."""
 
 import json
+import os
 
 import pytest
 
 from tests.django_app.shop import SELL, add_shop, has_data, production
+from tests.support.daemons import CHECKOUT
+from tests.upstream.projects import DJANGO_5, FETCHED, require_fetched
 
 pytestmark = pytest.mark.contract("J1")
 
@@ -136,15 +139,31 @@ def test_command_that_inherits_the_role_of_its_server_is_a_guest(project):
     assert not has_data(project)
 
 
+def test_task_of_the_backport_is_accepted_with_django_6(project):
+    project.configure("""
+        INSTALLED_APPS += ["quorate.django"]
+        TASKS = {"default": {"BACKEND": "quorate.django.Tasks"}}
+    """)
+    project.append("shop/tasks.py", "from django_tasks import task\n@task\ndef nothing(): pass")
+
+    output = project.shell("from shop.tasks import nothing; print(nothing.enqueue().status)")
+
+    assert "READY" in output
+
+
+@pytest.mark.extended
 @pytest.mark.parametrize("command", ["check", "quorate_worker"])
 def test_missing_tasks_framework_is_explained(project, command):
+    require_fetched()
     project.configure("""
         import sys; sys.modules["django_tasks"] = None  # as if it were not installed
         INSTALLED_APPS += ["quorate.django"]
         TASKS = {"default": {"BACKEND": "quorate.django.Tasks"}}
     """)
 
-    output = project.manage(command, status=1)
+    output = project.manage(
+        command, status=1, PYTHONPATH=os.pathsep.join(map(str, (FETCHED / DJANGO_5.name, CHECKOUT)))
+    )
 
     assert "pip install django-tasks" in output
     assert "Traceback" not in output

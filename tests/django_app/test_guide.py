@@ -1,6 +1,5 @@
 """The code of docs/django.md, in a new project. A Python block's first line names the file that it extends."""
 
-import django
 import pytest
 
 from tests.docs.pages import CHECKOUT, blocks, missing, run
@@ -9,7 +8,6 @@ from tests.support.waiting import until
 BLOCKS = blocks((CHECKOUT / "docs/django.md").read_text(encoding="utf-8"))
 SET_UP, *LATER = [block for block in BLOCKS if block.language == "python"]
 TERMINAL = [block for block in BLOCKS if block.language in ("sh", "text")]
-FRAMEWORK = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
 
 URLS = """
     from uuid import uuid4
@@ -103,7 +101,7 @@ def follow(project, *steps):
     for block in steps:
         name, _, code = block.text.removeprefix("# ").partition("\n")
         assert name.endswith(".py"), f"the block at line {block.line} names no file"
-        project.append(name, code.replace("django_tasks", FRAMEWORK))
+        project.append(name, code)
 
 
 @pytest.mark.contract("J1")

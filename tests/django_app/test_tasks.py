@@ -17,7 +17,7 @@ SETTINGS = """
 
 URLS = """
     from django.http import HttpResponse, JsonResponse
-    from django_tasks import default_task_backend
+    from django.tasks import default_task_backend
 
     from shop import tasks
 

@@ -18,7 +18,7 @@ SETTINGS = """
     provider.add_span_processor(export.SimpleSpanProcessor(OTLPSpanExporter(os.environ["COLLECTOR"])))
 """
 TASKS = """
-    from django_tasks import task
+    from django.tasks import task
     from opentelemetry import trace
 
     @task

@@ -123,7 +123,7 @@ def test_signal_ends_streams_and_waiting_requests(tmp_path, endpoints, name, num
         socket.create_connection(("127.0.0.1", gateway.port)) as unfinished,
         http.stream("GET", f"/v1/watch/{name}") as stream,
     ):
-        unfinished.sendall(b"PUT /v1/kv/key HTTP/1.1\r\nContent-Length: 9\r\n\r\n")
+        unfinished.sendall(b"PUT /v1/kv/key HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n")
         holder, waiter = (http.post("/v1/leases", json={"ttl": 36000}).json()["id"] for _ in range(2))
         http.post(f"/v1/locks/{name}", json={"lease": holder}).raise_for_status()
         waiting = threads.submit(http.post, f"/v1/locks/{name}", json={"lease": waiter, "wait": 600})

@@ -26,6 +26,7 @@ def install(linux_only):
     if isinstance(sys, _System):
         return  # `site` reads the `.pth` files of a virtual environment twice
     sys.__class__ = _System
+    del vars(sys)["platform"]  # optimized code would read it from there, past the property
     _socket.socket = _Socket
     _remove(linux_only)
     _hide_paths()

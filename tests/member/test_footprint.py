@@ -96,7 +96,9 @@ def test_eventlet_is_refused(tmp_path):
 import warnings
 with warnings.catch_warnings(record=True):  # eventlet is deprecated
     import eventlet
-eventlet.monkey_patch()
+import contextlib, io
+with contextlib.redirect_stderr(io.StringIO()):  # it complains about a lock of Python's own
+    eventlet.monkey_patch()
 from quorate import Client, Member, UsageError
 
 member = Member(name="n1", peers="n1=127.0.0.1:1", listen="127.0.0.1:0", data_dir="data")

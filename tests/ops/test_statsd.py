@@ -33,7 +33,9 @@ class Statsd:
         ports = {"port": port, "mgmt_port": self._port, "address": "127.0.0.1", "mgmt_address": "127.0.0.1"}
         settings = folder / "statsd.js"
         settings.write_text(json.dumps({**ports, "flushInterval": NEVER_MS, "backends": []}), encoding="utf-8")
-        self._process = subprocess.Popen([program("node"), SCRIPT, settings])
+        logging = folder / "logging.js"
+        logging.write_text('require("util").log = console.log', encoding="utf-8")  # statsd needs it, and Node lacks it
+        self._process = subprocess.Popen([program("node"), "--require", logging, SCRIPT, settings])
         until(lambda: self.ask("gauges") is not None, "does statsd run")
 
     def ask(self, what):

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from django.contrib.auth.models import User
-from django_tasks import task
+from django.tasks import task
 
 calls = []
 

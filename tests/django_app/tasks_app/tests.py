@@ -9,10 +9,10 @@ from unittest.mock import patch
 from django.contrib.auth.models import User
 from django.core.management import CommandError, call_command
 from django.db import transaction
+from django.tasks import default_task_backend, signals, task
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.test import TestCase, override_settings
 from django.utils import timezone
-from django_tasks import default_task_backend, signals, task
-from django_tasks.exceptions import InvalidTaskError, TaskResultDoesNotExist
 from shop import tasks
 
 from quorate import JobLost, OutcomeUnknown, Queue, QueueFull, StoreFull, Unavailable
@@ -141,7 +141,7 @@ class Tests(TestCase):
     def test_largest_task_fits_and_a_larger_result_fails_it(self):
         largest = "\ud800" + "x" * (MAX_JSON_BYTES - 20)
         results = [tasks.echo.enqueue(largest), tasks.repeat.enqueue(largest, 2), tasks.fail.enqueue("\0", 2**21)]
-        with self.assertLogs("django_tasks", "ERROR"):
+        with self.assertLogs("django.tasks", "ERROR"):
             work()
         self.assertEqual([status(each) for each in results], ["SUCCESSFUL", "FAILED", "FAILED"])
         self.assertTrue(results[0].return_value == largest)
@@ -150,8 +150,8 @@ class Tests(TestCase):
     @configured(OPTIONS={"LIMIT": 1})
     def test_enqueue_refuses_what_could_not_run(self):
         distant = tasks.echo.using(run_after=timezone.now() + timedelta(days=366))
-        self.assertRaisesMessage(InvalidTaskError, "at most 365 days", distant.enqueue, 1)
-        self.assertRaisesMessage(InvalidTaskError, "define it with @task", task(tasks.undecorated).enqueue, 1)
+        self.assertRaisesMessage(InvalidTask, "at most 365 days", distant.enqueue, 1)
+        self.assertRaisesMessage(InvalidTask, "define it with @task", task(tasks.undecorated).enqueue, 1)
         self.assertRaisesMessage(TypeError, "do not fit shop.tasks.echo", tasks.echo.enqueue, valeu=1)
         self.assertRaisesMessage(ValueError, "store the data elsewhere", tasks.echo.enqueue, "x" * MAX_JSON_BYTES)
         tasks.echo.enqueue(1)
@@ -173,7 +173,7 @@ class Tests(TestCase):
             work()
             self.assertEqual([status(each) for each in results], ["READY", "READY"])
             self.assertEqual(default_task_backend.get_result(results[0].id).task.module_path, "shop.tasks.echo")
-        with self.assertLogs("django_tasks", "ERROR"):
+        with self.assertLogs("django.tasks", "ERROR"):
             for result in results:
                 work_until_finished(result)
         self.assertEqual((results[0].return_value, results[0].attempts), (1, 1))
