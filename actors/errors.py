@@ -323,8 +323,8 @@ class ReplayDiffers(FatalError):
             )
         elif wanted:
             cause = (
-                f"the files, packages, constants or label of {machine} have changed, and {change}; start the release "
-                f"that wrote it, {wanted}"
+                f"the code of {machine} has changed, in a file, a package, a constant or its label, and {change}; "
+                f"start the release that wrote it, {wanted}"
             )
         else:
             cause = f"{machine} or something that it uses has changed, and {change}; start the release that wrote it"

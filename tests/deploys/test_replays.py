@@ -247,7 +247,7 @@ def test_unchanged_release_starts_with_a_warning_if_only_a_result_differs(servic
 def test_returning_the_time_does_not_excuse_an_edit(service):
     service.call("try_register_timed", "bob")
 
-    assert "label of Shop have changed" in service.restart(SHOP.replace("BANNED.getvalue()", '"bob"'))
+    assert "the code of Shop has changed" in service.restart(SHOP.replace("BANNED.getvalue()", '"bob"'))
     assert not service.restart()
     assert service.users == ["ann", "bob"]
 
