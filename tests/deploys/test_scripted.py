@@ -127,8 +127,10 @@ def test_comparison_that_falls_due_while_the_last_snapshot_is_written_fires_no_a
         end_save = disk._saved
         late_us = scheduler.now_us + 1_300_000
         monkeypatch.setattr(disk, "_saved", lambda *save: scheduler.at(late_us, end_save, *save))
+        log = bank.service.sites[id].host.node.log
         bank.stop()
         monkeypatch.undo()
+        assert max(snapshot.index for snapshot, _ in disk.snapshots) == log.last_index
 
         bank.start(BANK + SWEEP)
 

@@ -552,6 +552,7 @@ def test_stalled_holder_sends_no_note_that_the_previous_release_would_reject():
 
 def test_holder_that_cannot_store_its_own_campaign_keeps_its_entries(pair):
     cluster = pair.cluster
+    lose_shared_records(cluster)
     pair.deploy(DEARER, "n2")
     pair.call("tip", 100)
     cluster.expect_success(cluster.transfer("n2"))
