@@ -9,7 +9,6 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from quorate.actors.text import without_secrets
 from quorate.system import streams
 
 TIMEOUT_S = 2.0  # write timeout
@@ -33,11 +32,14 @@ class _Redacting:
     buffer = None  # click would write to it directly if the encoding is ASCII
 
     def __init__(self, stream: Any) -> None:
+        from quorate.actors.text import without_secrets  # not in `write`: a verbose import writes here too
+
         self._stream = stream
+        self._masked = without_secrets
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._stream, name)
 
     def write(self, text: str) -> int:
-        self._stream.write(without_secrets(text))
+        self._stream.write(self._masked(text))
         return len(text)

@@ -175,7 +175,8 @@ def test_container_can_be_stopped_during_imports(tmp_path, in_namespaces, slow_i
 
 
 def test_container_can_be_stopped_during_daemon_startup(tmp_path, in_namespaces):
-    slow = "import time\nprint('it starts', flush=True)\ntime.sleep(60)\n"
+    # Python runs the handler of a signal that arrives just before a sleep only after it, so this has many.
+    slow = "import time\nprint('it starts', flush=True)\nfor _ in range(600): time.sleep(0.1)\n"
     (tmp_path / "slow.py").write_text(slow, encoding="utf-8")
     arguments = ("serve", "--name", "n1", "--data-dir", tmp_path / "data", "--machine", "slow:Slow")
     path = {"PYTHONPATH": f"{CHECKOUT}:{tmp_path}"}
