@@ -61,7 +61,7 @@ class Onlooker:
         self._stopping = defaultdict(dict)  # by site and run: the index that a clean stop must save
         self._noted = defaultdict(set)  # by site and its count of power losses: the entries whose records it has
         self._applied = {}  # by site and run: the last index that a holder has applied
-        self._leaders = {}  # by call: the site that has committed it, its run, and when
+        self._leaders = {}  # by call: the holder that has committed it, its run, and when
 
     def after_batch(self, site):
         self._note_faults()
@@ -77,6 +77,8 @@ class Onlooker:
 
     def acknowledge(self, number):
         """Note who must have the checksum of a result that a caller has got."""
+        if number not in self._leaders:
+            return  # other code has committed it, which records nothing; a holder has answered a retry
         leader, run, power_losses, committed_s = self._leaders[number]
         if leader.host.starts != run or leader.runtime is None:
             return  # another member may have answered a retry
@@ -159,7 +161,8 @@ class Onlooker:
             if command in self._calls:
                 method, number = self._calls[command]
                 history.commands[number] = method, index
-                self._leaders[number] = site, site.host.starts, site.power_losses, self._service.now_s()
+                if self._is_holder(site):
+                    self._leaders[number] = site, site.host.starts, site.power_losses, self._service.now_s()
         step = step_of(entry)
         self.steps += step is not None
         if step == "mark":
