@@ -11,7 +11,7 @@ OTHER = ("n2", b"other", "")
 
 
 class Replica:
-    """A member of a cluster that stands still. Words describe its situation: see `_traits` and `_plan_fields`."""
+    """A member of a stalled cluster. Words describe its situation: see `_traits` and `_plan_fields`."""
 
     def __init__(self, shop, monkeypatch):
         self._shop = shop

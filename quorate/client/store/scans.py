@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection
-from itertools import takewhile
 from typing import Self
 
 from quorate.actors.arguments import as_bytes
@@ -113,5 +112,8 @@ class AsyncScan(BaseScan):
 
 def common_prefix(keys: Collection[bytes]) -> bytes:
     """Return the longest prefix of all these keys."""
-    first, last = min(keys), max(keys)
-    return bytes(each for each, _ in takewhile(lambda pair: pair[0] == pair[1], zip(first, last, strict=False)))
+    first, last = min(keys), max(keys)  # all others lie between them
+    for at, byte in enumerate(first):
+        if byte != last[at]:
+            return first[:at]
+    return first
