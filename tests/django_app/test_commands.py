@@ -151,7 +151,6 @@ def test_task_of_the_backport_is_accepted_with_django_6(project):
     assert "READY" in output
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("command", ["check", "quorate_worker"])
 def test_missing_tasks_framework_is_explained(project, command):
     require_fetched()
