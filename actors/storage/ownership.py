@@ -32,8 +32,10 @@ JOINING = "joining"  # how far a member has got with adding itself to a cluster
 SOCKET = "socket"  # at which other processes attach to an embedded member
 PROCESSES = "processes"  # the folder in which they are listed
 ORIGIN = "origin"  # since when a member has known its cluster
+CHARTER = "charter"  # which cluster a replica has met, or has agreed to start
 
-_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN)  # written as NAME.new first
+# These are written as NAME.new first.
+_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN, CHARTER)
 _WRITTEN_IN_PLACE = (LOCK, notes_file.FILE, notes_file.DIVERGED)
 _AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _REPLACED for end in ("", ".new"))
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume

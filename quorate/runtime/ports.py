@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -25,6 +26,7 @@ from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.membership import Configuration
+from quorate.raft.storage.errors import StorageError
 from quorate.raft.storage.identity import Identity
 from quorate.transport_zmq.security.board_keys import BoardKeys
 from quorate.transport_zmq.sockets.network import Network
@@ -69,6 +71,18 @@ class OpenNotes(Notes, Protocol):
     def close(self) -> None: ...
 
 
+class Source(StrEnum):
+    """What a data directory starts again from; see `Directory.renew`."""
+
+    NOTHING = auto()
+    SURVIVOR = auto()  # its own snapshot and whole log, as for `quorate recover`
+    BACKUP = auto()  # the file that `receive_backup` has stored
+
+
+class RenewalFailed(StorageError):
+    """A data directory cannot start again from a `Source`. The message says why."""
+
+
 class Directory(Protocol):
     """A member's data directory: its disk, and the small files beside that."""
 
@@ -77,6 +91,21 @@ class Directory(Protocol):
 
     def disk(self, first: Configuration | None, is_witness: bool, fsyncs: Histogram | None) -> Disk:
         """Return the disk, still untouched. If it is new, `load` stores `first` and `is_witness` as its identity."""
+
+    async def receive_backup(self, offset: int, chunk: bytes) -> None:
+        """Durably store a part of a backup file for `renew`, and drop what was stored behind it; or raise `OSError`."""
+
+    def renew(self, incarnation: int, source: Source, address: str) -> None:
+        """Set the data with this incarnation aside, between two runs of the member. Other tasks run meanwhile.
+
+        With `NOTHING` the directory is then empty. Otherwise it holds a restored cluster, whose only member is this
+        one, at `address`. The file `CHARTER` stays. A second call completes what a crash has interrupted, and otherwise
+        does nothing.
+
+        Raises:
+            RenewalFailed: the source cannot be restored, and the directory is as it was.
+            DirectoryInUse, OSError: the directory cannot be used.
+        """
 
     def first_limits(self) -> SessionLimits:
         """Return the session limits that apply until an entry in the log sets others."""
