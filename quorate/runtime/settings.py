@@ -121,7 +121,7 @@ class Settings:
     machine_source: str
     files: frozenset[Path]  # files named in the settings, which are allowed in the data directory
     defaulted: frozenset[str] = field(default=frozenset(), compare=False)  # the options that nothing has set
-    may_bootstrap: bool = True  # False if `join` was given as True
+    may_bootstrap: bool = True  # whether empty members may create a cluster without `quorate init`
     is_embedded: bool = False  # whether the member runs inside a host program
     is_guest: bool = False  # whether this process only uses the cluster, and is no replica
     is_dev: bool = False  # whether it is in dev mode, without a peer port and with small log segments
@@ -197,7 +197,7 @@ def settle(given: Mapping[str, Given]) -> Settings:
             raise MissingSetting(name, what)
     values[SECRET] = _secret(values, given)
     _check(values, given)
-    may_bootstrap = values["join"] is not True
+    may_bootstrap = _may_bootstrap(values, given)
     if values["replicas"]:
         values["join"] = AUTO  # also with `join=True`, since a replica that has been forgotten must return by itself
     files = {Path(each.source.removeprefix(IN_FILE)) for each in given.values() if each.source.startswith(IN_FILE)}
@@ -237,6 +237,16 @@ def _implied(given: Mapping[str, Given]) -> dict[str, Given]:
         implied["name"] = Given(this_host.member_name(directory), source)
         implied["listen"] = Given(str(Address(this_host.all_interfaces(), service.port)), source)
     return {name: each for name, each in implied.items() if given[name].source in (DEFAULT, NOWHERE)}
+
+
+def _may_bootstrap(values: Mapping[str, Any], given: Mapping[str, Given]) -> bool:
+    """Return whether empty members may create a cluster by themselves.
+
+    Replicas that a DNS name lists cannot know whether they replace others that had data, so they need an explicit auto.
+    """
+    if values["discover"] is not None and given["join"].source.startswith(DEFAULT):
+        return False
+    return values["join"] is not True
 
 
 def _given_secret(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, Given]:

@@ -30,7 +30,7 @@ class Service:
         self.hosts[name] = f"127.0.0.{number}"
         shared = {"discover": f"web:{self.port}", "replicas": 3, "secret": self.secret, "election_timeout_ms": 1000}
         own = {"name": name, "listen": f"{self.hosts[name]}:{self.port}", "data_dir": self._folder / name}
-        member = self.members[name] = Member(wait_ready=False, **shared | own | settings)
+        member = self.members[name] = Member(wait_ready=False, join="auto", **shared | own | settings)
         member.start()
         return member
 
@@ -100,6 +100,7 @@ def test_three_variables_are_enough_and_the_stored_name_outlives_the_host(tmp_pa
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("QUORATE_DISCOVER", f"{host}:{service.port}")
     monkeypatch.setenv("QUORATE_REPLICAS", "1")
+    monkeypatch.setenv("QUORATE_JOIN", "auto")
     monkeypatch.setenv("QUORATE_SECRET", service.secret)
     name = socket.gethostname()
     with Member(election_timeout_ms=500) as member:
@@ -109,6 +110,13 @@ def test_three_variables_are_enough_and_the_stored_name_outlives_the_host(tmp_pa
 
     with Member(election_timeout_ms=500) as member:
         assert (member.name, member.get("orders")) == (name, b"42")
+
+
+@pytest.mark.parametrize(("join", "may_bootstrap"), [(None, False), (True, False), ("auto", True)])
+def test_replicas_bootstrap_by_themselves_only_with_an_explicit_auto(join, may_bootstrap):
+    settings = settings_from(None, {"discover": "web:7101", "replicas": 3, "join": join}, environment={})
+
+    assert (settings.join, settings.may_bootstrap) == ("auto", may_bootstrap)
 
 
 @pytest.mark.parametrize(
