@@ -29,6 +29,7 @@ DEFAULTS = {
 }
 HEARTBEAT_INTERVAL_MS = "150"  # goes with that timeout; heartbeats are most of an idle member's CPU time
 _KEYWORD = "keyword"
+_OF_GUESTS = "default of a guest"
 KEYWORDS = sorted(
     {"config", "dev", "guest", SECRET, *(option.attribute for option in OPTIONS)} - {"machine", "log_format"}
 )
@@ -125,7 +126,7 @@ def _guest_options(given: Mapping[str, Given]) -> dict[str, Given]:
         texts["name"] = "guest"
     if not given["data-dir"].text:
         texts["data-dir"] = os.devnull
-    return {name: Given(text, DEFAULT) for name, text in texts.items()}
+    return {name: Given(text, _OF_GUESTS) for name, text in texts.items()}
 
 
 def _check_is_known(keyword: str) -> None:

@@ -39,7 +39,6 @@ from .member_addresses import MemberAddresses, address_book
 from .membership import Membership
 from .membership.origin import Parts
 from .observers import Events, Records
-from .options import AUTO
 from .ports import Disk, Peers, Ports
 from .server_sent_events import Streams
 from .settings import Settings
@@ -250,7 +249,7 @@ def _load_node(
 
     return NodeActor(
         settings.name,
-        None if settings.join == AUTO else site.beginning.first,  # `Joining` decides whether to bootstrap
+        site.beginning.of_node,
         settings.config,
         ports.random_bits(SEED_BITS),
         runner=ports.runner,

@@ -22,11 +22,14 @@ class Beginning:
     """How a member begins.
 
     Attributes:
-        first: the configuration with which its cluster is or was bootstrapped; None for a member that joins.
+        first: the initial configuration that its directory records; None for a member that joins, or that asks its
+            peers before it bootstraps.
+        of_node: the configuration with which its node starts; None if `Joining` decides whether to bootstrap.
         is_bootstrapping: whether this start is about to create a cluster.
     """
 
     first: Configuration | None
+    of_node: Configuration | None
     is_witness: bool
     is_bootstrapping: bool
 
@@ -41,7 +44,10 @@ class Beginning:
         first = _first_configuration(settings, stored)
         is_alone = settings.join == AUTO and set(settings.peers) == {settings.name}
         is_bootstrapping = stored is None and (first is not None or is_alone)
-        return cls(first, _is_witness(settings, stored), is_bootstrapping)
+        # Up to 0.4.0, the default recorded `first` at the first start. Such a member may have voted for a first leader,
+        # so it resumes. An explicit auto is the remedy for one that should not have bootstrapped, so then it asks.
+        asks_first = settings.join == AUTO and "join" not in settings.defaulted
+        return cls(first, None if asks_first else first, _is_witness(settings, stored), is_bootstrapping)
 
 
 def _first_configuration(settings: Settings, stored: Identity | None) -> Configuration | None:
@@ -50,7 +56,7 @@ def _first_configuration(settings: Settings, stored: Identity | None) -> Configu
         return None  # unsynced writes may be lost, so it cannot resume as an initial member (contract D6)
     if stored is not None:
         return Configuration.decode(stored.first) if stored.first else None
-    if settings.join is True or (settings.join == AUTO and (settings.peers or settings.discover)):
+    if settings.join is True or settings.discover:
         return None
     if not settings.peers:
         raise MissingSetting(
@@ -59,11 +65,13 @@ def _first_configuration(settings: Settings, stored: Identity | None) -> Configu
             "or --join a running one",
         )
     full = [id for id, address in settings.peers.items() if is_board(address) and id not in settings.witnesses]
-    if full:
+    if full and settings.name in settings.peers:
         raise ConflictingSettings(
             ("peers", "witnesses"),
             f"{full[0]} in peers is a board, which cannot run the servers' state machine; add it to witnesses",
         )
+    if settings.join == AUTO:
+        return None
     return Configuration(tuple(sorted(settings.peers)), witnesses=settings.witnesses, addresses=settings.peers)
 
 

@@ -373,10 +373,12 @@ OPTIONS = (
     Option(
         "join",
         flag_or_auto,
-        "false",
+        AUTO,
         "[auto]",
-        "With auto: bootstrap a cluster only if all of --peers answer that they are empty, and otherwise join theirs, "
-        "also after a lost disk. Without a value: never bootstrap, but wait to be added to a running cluster.",
+        "What a member with an empty directory does. With auto: bootstrap a cluster only if all of --peers answer that "
+        "they are empty, and otherwise join theirs. With false: bootstrap with a majority of --peers. With true, or "
+        "without a value: never bootstrap, but wait to be added. With --discover, replicas wait for quorate init "
+        "unless you set auto explicitly.",
     ),
     Option(
         "remove-absent-after-ms",

@@ -225,10 +225,12 @@ def _given(
 
 
 def _implied(given: Mapping[str, Given]) -> dict[str, Given]:
-    """Return the defaults that `replicas` and `discover` bring, for the options that are not set."""
+    """Return the defaults that follow from `peers`, `replicas` and `discover`, for the options that are not set."""
     implied = {}
     if _value(BY_NAME["replicas"], given["replicas"]):
         implied["join"] = Given(AUTO, "default with replicas")
+    elif not given["peers"].text:
+        implied["join"] = Given("false", DEFAULT)  # it has nobody to ask
     service = _value(BY_NAME["discover"], given["discover"])
     if service is not None:
         source = "default with discover"
@@ -301,9 +303,10 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
     _check_boards(values, given)
     _check_replicas(values, given, has_secret)
     peers = values["peers"]
-    if peers and values["name"] not in peers and not (values["join"] == AUTO and values["advertise"]):
+    may_be_unlisted = values["join"] == AUTO and given["join"].source != DEFAULT  # by default, it is a mistyped name
+    if peers and values["name"] not in peers and not (may_be_unlisted and values["advertise"]):
         bound = f"a list that includes this member, as {values['name']}=HOST:PORT"
-        bound += "; to join without being listed, set advertise" if values["join"] == AUTO else ""
+        bound += "; to join without being listed, set advertise" if may_be_unlisted else ""
         raise InvalidSetting("peers", given["peers"].text, bound, given["peers"].source)
     if 0 < values["remove_absent_after_ms"] < values["election_timeout_ms"]:
         text, source = given["remove-absent-after-ms"]

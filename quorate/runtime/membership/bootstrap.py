@@ -118,7 +118,7 @@ class Bootstrap:
         """Return how a peer keeps this member from bootstrapping, or "". Silence is never an answer (contract M18)."""
         answer = self._census.answers.get(id)
         if id not in self._listed:
-            return f"{id} is a board, which cannot answer (bootstrap without QUORATE_JOIN)"
+            return ""  # a board cannot answer, and as a witness it has no data
         if answer is None:
             return f"{id} {self._parts.why_unreachable(id) or 'has not answered'}"
         if _names(answer.configuration) != _names(initial):
