@@ -1,6 +1,7 @@
 """The environment variables that configure both the command line and `Client()`.
 
-An empty variable counts as unset, except for a token or secret: there it is an error, and never turns encryption off.
+White space around a value is ignored. An empty variable counts as unset, except for a token or secret: there it is an
+error, and never turns encryption off.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from quorate.actors.paths import trimmed
 from quorate.transport_zmq.errors import InvalidSecret
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import Token
@@ -29,22 +31,22 @@ MIN_SIMILARITY = 0.8  # minimum similarity for a name to count as a misspelling
 
 def endpoints() -> str:
     """Return the members' client addresses, separated by commas."""
-    return os.environ.get(ENDPOINTS) or DEFAULT_ENDPOINTS
+    return os.environ.get(ENDPOINTS, "").strip() or DEFAULT_ENDPOINTS
 
 
 def names_endpoints() -> bool:
     """Whether `endpoints` comes from the environment rather than from the default."""
-    return bool(os.environ.get(ENDPOINTS))
+    return bool(os.environ.get(ENDPOINTS, "").strip())
 
 
 def mesh_file() -> str | None:
     """Return the path of a client's file for a mesh of boards."""
-    return os.environ.get(MESH) or None
+    return trimmed(os.environ.get(MESH, "")) or None
 
 
 def key_file() -> str | None:
     """Return the path of the client's secret key."""
-    return os.environ.get(KEY_FILE) or None
+    return trimmed(os.environ.get(KEY_FILE, "")) or None
 
 
 def server_keys() -> list[str]:
@@ -66,9 +68,12 @@ def secrets() -> Secrets | None:
         raise InvalidSecret(SECRET, f"{SECRET_FILE} is set too; unset one of them")
     if SECRET in os.environ:
         return Secrets(os.environ[SECRET], SECRET)
-    if os.environ.get(SECRET_FILE) == "":
+    if SECRET_FILE not in os.environ:
+        return None
+    file = trimmed(os.environ[SECRET_FILE])
+    if not file:
         raise InvalidSecret(SECRET_FILE, "the path is empty; set it, or unset the variable")
-    return Secrets.load(Path(os.path.expanduser(os.environ[SECRET_FILE]))) if SECRET_FILE in os.environ else None
+    return Secrets.load(Path(os.path.expanduser(file)))
 
 
 def misspelt(known: Iterable[str]) -> Iterator[str]:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from quorate.actors.lists import parts
 from quorate.actors.text import hiding_secrets
 from quorate.actors.tracing.client import ClientTracing
+from quorate.actors.variables import unexpanded, without_variable
 from quorate.raft.errors import InvalidConfig, QuorateError
 from quorate.transport_zmq.errors import KeyFileError
 from quorate.transport_zmq.security.keys import KeyPair, has_secret_or_token, is_key
@@ -89,6 +90,8 @@ def _endpoints(endpoints: object) -> list[str]:
     texts = list(given) if isinstance(given, Iterable) else []
     if not texts or not all(isinstance(text, str) for text in texts):
         raise InvalidConfig("endpoints", endpoints, "at least one host:port")
+    if variable := unexpanded(",".join(texts)):
+        raise InvalidConfig("endpoints", endpoints, without_variable(variable))
     return [str(Address.parse(text.strip())) for text in texts]
 
 

@@ -45,7 +45,7 @@ def member_settings(*, is_guest: bool) -> Settings:
     keywords = {key.lower(): value for key, value in _configured().items() if key not in ("MACHINE", "GUEST")}
     environment = dict(os.environ)
     environment.pop("QUORATE_MACHINE", None)
-    if is_guest or not environment.get("QUORATE_GUEST"):  # a server must not ignore a value that it cannot read
+    if is_guest or not environment.get("QUORATE_GUEST", "").strip():  # a server must not ignore an unreadable value
         keywords["guest"] = is_guest
 
     cluster_keys = [key for key in CLUSTER_KEYS if _value(key)]
@@ -75,7 +75,7 @@ def machine_class() -> Callable[[], Any] | None:
     if not isinstance(path, str):
         raise ImproperlyConfigured(f"Quorate's MACHINE is {path!r}; {remedy}")
     try:
-        machine: object = import_string(path.replace(":", "."))  # daemons may share the variable, and use a colon
+        machine: object = import_string(path.strip().replace(":", "."))  # daemons may share it, and use a colon
     except ImportError as error:
         raise ImproperlyConfigured(f"Quorate's MACHINE {path!r} cannot be imported: {error}; {remedy}") from error
     if not callable(machine):
@@ -92,7 +92,7 @@ def _configured() -> dict[str, Any]:
 
 
 def _value(key: str) -> object:
-    return _configured().get(key, os.environ.get(f"QUORATE_{key}") or None)
+    return _configured().get(key, os.environ.get(f"QUORATE_{key}", "").strip() or None)
 
 
 def _check_keys() -> None:

@@ -41,7 +41,7 @@ def chosen() -> Role | None:
     configured = getattr(settings, "QUORATE", None)
     if isinstance(configured, dict) and configured.get("GUEST") is True:
         return Role.GUEST
-    text = os.environ.get("QUORATE_GUEST")
+    text = os.environ.get("QUORATE_GUEST", "").strip()
     if not text:
         return None
     from quorate.runtime.options import Unreadable, flag

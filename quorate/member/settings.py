@@ -110,7 +110,7 @@ def _gather(texts: dict[str, str], environment: Mapping[str, str]) -> dict[str, 
 def _selected_by(mode: str, texts: Mapping[str, str], environment: Mapping[str, str]) -> str:
     """Return the setting that has turned a mode on, or "" if it is off."""
     name = mode if mode in texts else variable(mode)
-    text = texts.get(mode, environment.get(name, ""))
+    text = texts.get(mode, environment.get(name, "")).strip()
     try:
         return f"{name}={text}" if text and flag(text) else ""
     except Unreadable as error:

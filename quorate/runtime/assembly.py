@@ -19,6 +19,7 @@ from quorate.actors.paths import quoted_part
 from quorate.actors.quota_warnings import QuotaWatch
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor
+from quorate.actors.variables import unexpanded
 from quorate.raft.machines.protocols import StateMachine
 from quorate.transport_zmq.peers.transport import RoutingObserver
 from quorate.transport_zmq.server.client_port import ClientPort
@@ -307,6 +308,18 @@ def _warn_of_settings(settings: Settings, node: NodeActor) -> None:
             "the path of the data directory contains quotes: {}. It may therefore be outside its volume; stop this "
             "member, move the directory, and remove the quotes from the setting",
             settings.data_dir.absolute(),
+        )
+    if not settings.is_dev and (variable := unexpanded(str(settings.data_dir))):
+        logger.warning(
+            "the path of the data directory contains the unexpanded variable {}: {}. It may therefore be outside its "
+            "volume; stop this member, move the directory to the intended path, and only then correct the setting",
+            variable,
+            settings.data_dir.absolute(),
+        )
+    if settings.replicas == 2:
+        logger.warning(
+            "replicas is 2, which survives no failure: a majority of two is two, so writes stop while either voter is "
+            "down. Set QUORATE_REPLICAS=3 on all replicas, and run at least three"
         )
 
 

@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate.actors.lists import ALL, parts
+from quorate.actors.paths import trimmed
 from quorate.actors.storage.policy import InvalidPolicy, SyncPolicy
+from quorate.actors.variables import unexpanded, unexpanded_in_path, without_variable
 from quorate.raft.errors import PortableError
 from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.raft.members.releases import MAX_LABEL_BYTES
@@ -75,15 +77,30 @@ class Option(NamedTuple):
     def attribute(self) -> str:
         return self.name.replace("-", "_")
 
+    def trimmed(self, text: str) -> str:
+        """Return a string without surrounding white space, unless it is the exact name of a file."""
+        return trimmed(text) if self.metavar in PATHS else text.strip()
+
     def value_of(self, text: str) -> Any:
-        """Parse a string. Surrounding whitespace is stripped, unless a file with that exact name exists.
+        """Parse a string.
 
         Raises:
             Unreadable: the string is not valid.
         """
         if self.metavar not in PATHS and has_secret_or_token(text):  # settings appear in the status and in dumps
             raise Unreadable("free of secrets and tokens; the secret belongs in QUORATE_SECRET or a file", "***")
-        return self.read(text if self.metavar in PATHS and os.path.lexists(text) else text.strip())
+        try:
+            return self.read(self.trimmed(text))
+        except Unreadable as error:
+            if self.metavar not in PATHS and error.shown != "***":
+                refuse_variable(text)  # the likely cause
+            raise
+
+
+def refuse_variable(text: str) -> None:
+    """Raise `Unreadable` if a string has an unexpanded variable."""
+    if variable := unexpanded(text):
+        raise Unreadable(without_variable(variable), text) from None
 
 
 def member_id(text: str) -> str:
@@ -105,6 +122,8 @@ def path(text: str) -> Path:
     found = os.path.expanduser(text)
     if found.startswith("~"):
         raise Unreadable(f"a path, but there is no home directory {found.partition('/')[0]}", text)
+    if variable := unexpanded_in_path(found):
+        raise Unreadable(without_variable(variable), text)
     return Path(found)
 
 
@@ -122,6 +141,7 @@ def optional_path(text: str) -> Path | None:
 
 def address(text: str) -> Address:
     """Parse a listen address; port 0 picks a free port."""
+    refuse_variable(text)
     try:
         return Address.parse(text)
     except InvalidAddress:

@@ -9,18 +9,28 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
+from quorate.actors.paths import trimmed
 from quorate.actors.storage.policy import SyncPolicy
+from quorate.actors.variables import unexpanded, unexpanded_in_path, without_variable
 from quorate.raft.config import Config
 from quorate.raft.errors import InvalidConfig, MachineDiffers
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
+from quorate.raft.storage import identity
 from quorate.transport_zmq.errors import InvalidSecret
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.sockets.address import BOARD, Address, is_board
 
 from . import settings_file, this_host
 from .advice import for_auto, for_discovery, for_embedded
-from .errors import ConflictingSettings, InvalidSecretSetting, InvalidSetting, MissingSetting, variable
+from .errors import (
+    ConflictingSettings,
+    InvalidSecretSetting,
+    InvalidSetting,
+    MissingSetting,
+    SettingsFileError,
+    variable,
+)
 from .options import AUTO, BY_NAME, OPTIONS, Option, Unreadable, as_keywords
 from .settings_file import IN_FILE
 
@@ -179,7 +189,7 @@ def gather(flags: Mapping[str, str], environment: Mapping[str, str]) -> dict[str
         InvalidSetting: a value in the file is not a string, number, boolean, list or table, or one from which
             other defaults follow is invalid.
     """
-    file = os.path.expanduser(flags.get("config") or environment.get(FILE_VARIABLE, ""))
+    file = _file(flags, environment)
     in_file = settings_file.read(Path(file)) if file else {}
     given = {option.name: _given(option, flags, environment, in_file, file) for option in OPTIONS}
     return given | _implied(given) | _given_secret(flags, environment)
@@ -212,15 +222,23 @@ def settle(given: Mapping[str, Given]) -> Settings:
     )
 
 
+def _file(flags: Mapping[str, str], environment: Mapping[str, str]) -> str:
+    """Return the path of the settings file, or ""."""
+    file = os.path.expanduser(trimmed(flags.get("config", "")) or trimmed(environment.get(FILE_VARIABLE, "")))
+    if found := unexpanded_in_path(file):
+        raise SettingsFileError(Path(file), f"its path must be {without_variable(found)}")
+    return file
+
+
 def _given(
     option: Option, flags: Mapping[str, str], environment: Mapping[str, str], in_file: Mapping[str, str], file: str
 ) -> Given:
     if option.name in flags:
-        return Given(flags[option.name], f"flag --{option.name}")
+        return Given(option.trimmed(flags[option.name]), f"flag --{option.name}")
     if variable(option.name) in environment:
-        return Given(environment[variable(option.name)], f"environment {variable(option.name)}")
+        return Given(option.trimmed(environment[variable(option.name)]), f"environment {variable(option.name)}")
     if option.name in in_file:
-        return Given(in_file[option.name], IN_FILE + file)
+        return Given(option.trimmed(in_file[option.name]), IN_FILE + file)
     return Given(option.default, NOWHERE if option.default is None else DEFAULT)
 
 
@@ -300,6 +318,7 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
         has, lacks = ("key-file", "allow-list") if values["allow_list"] is None else ("allow-list", "key-file")
         problem = f"{has} is set ({given[has].source}), but {lacks} is not; set both, see quorate keys --help"
         raise ConflictingSettings((has, lacks), problem)
+    _check_names(values, given)
     _check_boards(values, given)
     _check_replicas(values, given, has_secret)
     peers = values["peers"]
@@ -332,6 +351,15 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
         except InvalidConfig:
             bound = f"at most half of the members in peers ({given['peers'].source}), and no others"
             raise InvalidSetting("witnesses", given["witnesses"].text, bound, given["witnesses"].source) from None
+
+
+def _check_names(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
+    """Refuse an unexpanded variable in a name, unless this member exists: names never change."""
+    for name in ("name", "peers", "witnesses", "client-peers", "http-peers"):
+        text, source = given[name]
+        found = unexpanded(text or "")
+        if found and not os.path.exists(values["data_dir"] / identity.FILE):
+            raise InvalidSetting(name, text, without_variable(found), source)
 
 
 def _check_replicas(values: Mapping[str, Any], given: Mapping[str, Given], has_secret: bool) -> None:

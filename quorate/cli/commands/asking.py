@@ -18,6 +18,7 @@ import click
 from click.core import ParameterSource
 
 from quorate.actors.errors import StoreFull, Unavailable
+from quorate.actors.paths import trimmed
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
 from quorate.cli.output import print_json_error
@@ -168,7 +169,7 @@ def _own_member_key() -> KeyPair | None:
 
     The command then needs no list of endpoints and keys, which would be out of date after the next membership change.
     """
-    file = os.environ.get(MEMBER_KEY_FILE)
+    file = trimmed(os.environ.get(MEMBER_KEY_FILE, ""))
     if not file or environment.TOKEN in os.environ or not uses_default_endpoints():
         return None
     return KeyPair.load(Path(os.path.expanduser(file)))
