@@ -216,7 +216,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
     def leave(self, timeout: float = 10.0) -> None:
         """Remove this member from its cluster, then close it. Call this before a replica goes away for good.
 
-        The data directory is kept. If the member is started again with `join="auto"`, it joins again.
+        The data directory is kept. By default, the member joins again at its next start.
 
         Args:
             timeout: the seconds to wait for the leader to confirm the removal.

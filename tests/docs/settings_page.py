@@ -28,6 +28,10 @@ UTF-8, and may have a byte-order mark and Windows line endings.
 Relative paths, including those in the file, are resolved against the daemon's working directory, and `~` is the home
 directory. `quorate config show` prints absolute paths.
 
+White space around a value is ignored. Quorate expands no variables, so it refuses a path, a name or an address that
+still contains one, such as `$HOME`, `${POD}`, `$(POD)`, `%POD%` or `{{ pod }}`. It accepts a file or directory that
+exists under such a name, and the names of a member that already has a data directory.
+
 Give all members the same settings. For client sessions (`max-sessions`, `session-…`, `reply-bytes`), every member uses
 the current leader's values. If these settings differ between members, the effective values change with the leader.
 

@@ -41,8 +41,8 @@ def command(maelstrom: bool, **flags: Any) -> None:
           --client-listen 127.0.0.1:7203 --http 127.0.0.1:7303 --peers $ALL
 
     If members run on several machines, give them all one secret in QUORATE_SECRET or --secret-file (quorate secret
-    --help), or each a key (quorate keys --help). With --join auto, members also join later by themselves, and replace a
-    lost disk. Or start a new member with a bare --join, then run quorate member add.
+    --help), or each a key (quorate keys --help). A new cluster waits for all of its members. Others join later by
+    themselves, also after a lost disk. Or start a new member with a bare --join, then run quorate member add.
 
     Every option can be a flag, the environment variable in brackets, or a line of the --config file; a flag overrides a
     variable, and a variable the file. quorate config show prints the settings and where each comes from.
