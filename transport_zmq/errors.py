@@ -218,6 +218,19 @@ class NotAdmitted(Unauthorized):
         return cls(node, "", why)
 
     @classmethod
+    def replica_secret(cls, node: str, *, has_secret: bool) -> NotAdmitted:
+        """Return the error for a replica that hangs up when a command knocks at its peer port."""
+        cause = "has another secret" if has_secret else "needs a secret"
+        return cls(node, "", f"it has hung up, probably because it {cause}; set QUORATE_SECRET to the replicas' secret")
+
+    @classmethod
+    def replica_service(cls, node: str, wanted: str, found: str) -> NotAdmitted:
+        """Return the error for a replica that a stale DNS record may have led to."""
+        whose = f"it is a replica of {found}" if found else "it has no QUORATE_DISCOVER, so it is a member elsewhere"
+        remedy = f"if you do mean this member, set QUORATE_DISCOVER={node}"
+        return cls(node, "", f"{whose}, not of {wanted}, whose DNS record may be stale; {remedy}")
+
+    @classmethod
     def plain(cls, node: str) -> NotAdmitted:
         """Return the error for a client with keys whose node has none."""
         why = (

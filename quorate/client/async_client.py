@@ -15,7 +15,7 @@ from quorate.transport_zmq.sockets.address import look_up
 
 from .admin import AsyncClusterAdmin
 from .client import Client
-from .connections.cluster import ClusterConnections
+from .connections.cluster import connect
 from .connections.member_list import Discovery
 from .core import Core, EndpointStatus
 from .dispatch import Dispatcher
@@ -53,13 +53,13 @@ class AsyncClient(AsyncKeyValueCalls):
         loop = AsyncioLoop()
         settings = self._settings = settings_from(endpoints, machine, keys, server_keys, tracing, token)
         discovery = Discovery.of(discover)
-        self._core = Core(ClusterConnections(settings, loop, look_up, discovery))
+        self._core = Core(connect(settings, loop, look_up, discovery))
         super().__init__(Dispatcher(self._core, loop, loop.check_runs_here), loop)
         self._dispatcher.tracing = settings.tracing
         self._admin = AsyncClusterAdmin(self._dispatcher)
         self._connect_blocking = partial(
             Client,
-            settings.endpoints,
+            cast(str, settings.service or settings.endpoints),
             machine=machine,
             keys=settings.keys,
             server_keys=settings.server_keys,

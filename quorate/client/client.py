@@ -12,7 +12,7 @@ from quorate.raft.machines.kv import KeyValue
 from quorate.transport_zmq.sockets.address import Resolve
 
 from .admin import ClusterAdmin
-from .connections.cluster import ClusterConnections
+from .connections.cluster import ClusterConnections, connect
 from .connections.member_list import Discovery
 from .core import Core, EndpointStatus
 from .dispatch import Dispatcher
@@ -156,7 +156,7 @@ class Client(KeyValueCalls):
 
     def _new_core(self) -> NewCore:
         settings, discovery = self._settings, self._discovery  # a reference to the client would keep it alive
-        return lambda loop, resolve: Core(ClusterConnections(settings, loop, resolve, discovery))
+        return lambda loop, resolve: Core(connect(settings, loop, resolve, discovery))
 
     def _attach(self, dispatcher: Dispatcher[ClusterConnections]) -> None:
         dispatcher.tracing = self._settings.tracing

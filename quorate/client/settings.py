@@ -15,12 +15,25 @@ from quorate.actors.variables import unexpanded, without_variable
 from quorate.raft.errors import InvalidConfig, QuorateError
 from quorate.transport_zmq.errors import KeyFileError
 from quorate.transport_zmq.security.keys import KeyPair, has_secret_or_token, is_key
+from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import Token
 from quorate.transport_zmq.sockets.address import Address
 
 from . import environment
 
 Keys = KeyPair | str | os.PathLike[str]
+
+
+class Service(NamedTuple):
+    """What the command line passes as `endpoints` to reach replicas without a client port.
+
+    Attributes:
+        address: the value of QUORATE_DISCOVER.
+        secrets: those of the replicas; None if they have none.
+    """
+
+    address: Address
+    secrets: Secrets | None
 
 
 class Settings(NamedTuple):
@@ -32,6 +45,7 @@ class Settings(NamedTuple):
     server_keys: list[str]
     tracing: ClientTracing | None
     token: Token | None = None
+    service: Service | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the key file's path instead of the secret, and omit the tracer, which belongs to this process."""
@@ -41,7 +55,7 @@ class Settings(NamedTuple):
 
 @hiding_secrets()
 def settings_from(
-    endpoints: str | Sequence[str] | None,
+    endpoints: str | Sequence[str] | Service | None,
     machine: Callable[[], Any] | None,
     keys: Keys | None,
     server_keys: str | Sequence[str],
@@ -49,6 +63,8 @@ def settings_from(
     token: str | os.PathLike[str] | Token | None = None,
 ) -> Settings:
     """Validate the arguments of `Client`, which documents them."""
+    if isinstance(endpoints, Service):
+        return Settings([str(endpoints.address)], machine, None, [], tracing, _token(token), endpoints)
     # The variables describe one cluster. A program that names its endpoints may mean another, with other keys or none.
     variables: dict[str, str] = {}
     if endpoints is None:

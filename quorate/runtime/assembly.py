@@ -142,7 +142,14 @@ def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitS
     client_addresses = ClientAddresses(settings.name, listen, settings.client_peers, peers)
     limits = ClientLimits.of(settings.config)
     clients = ClientPort(
-        network, settings.name, listen and str(listen), limits, LIMITS, client_addresses, tracing=tracing
+        network,
+        settings.name,
+        listen and str(listen),
+        limits,
+        LIMITS,
+        client_addresses,
+        tracing=tracing,
+        service=str(settings.discover or ""),
     )
     resources.callback(clients.release)
     clients.listen()
@@ -281,7 +288,7 @@ def _start(member: MemberRuntime, site: _Site) -> None:
     if settings.is_dev:
         member.node.skip_election_timeout()
     resources.callback(site.keys.close)
-    site.keys.watch(site.peers.keys_changed, site.clients.keys_changed)
+    site.keys.watch(site.peers.keys_changed, site.clients.keys_changed, member.forwarding.guest_port.keys_changed)
     resources.callback(member.ports.runner.start(member.node, member.membership.tasks))
     member.history.note(STARTED)
     if site.metrics is not None:

@@ -21,6 +21,7 @@ from quorate.raft.features import MIN_LEVEL
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.server.client_port import ClientPort
+from quorate.transport_zmq.server.guest_port import GuestPort
 from quorate.transport_zmq.sockets.address import Address, is_board
 from quorate.transport_zmq.sockets.client_listener import FULL, SENT
 from quorate.transport_zmq.sockets.network import Network
@@ -164,6 +165,7 @@ class Forwarding(MemberConnections):
     """Sends this member's requests over its peer connections, and has its client port serve those of other members.
 
     Attributes:
+        guest_port: serves commands and guests, once one has knocked at the peer port.
         relayed: takes the answers for attached processes, by stream.
     """
 
@@ -182,6 +184,12 @@ class Forwarding(MemberConnections):
         self._addresses = addresses
         self._answers = secrets.randbits(63)  # the number of the last answer; a caller's stream outlives a restart here
         self._node = node
+        self.guest_port = GuestPort(network, transport.member, lambda: transport.address, port, self.to_leader)
+        transport.on_knock = self.guest_port.knock
+
+    def close(self) -> None:
+        super().close()
+        self.guest_port.close()
 
     @property
     def actor(self) -> NodeActor:
@@ -214,8 +222,12 @@ class Forwarding(MemberConnections):
 
     def relay(self) -> Callable[[Any], None] | None:
         """Return the function that sends a client's request to the leader, if the client cannot go there itself."""
+        return None if self._leader is None or self._has_client_address(self._leader) else self.to_leader()
+
+    def to_leader(self) -> Callable[[Any], None] | None:
+        """Return the function that sends a request to the leader; None if this member leads, or reaches no leader."""
         leader = self._leader
-        if leader is None or leader == self.member or self._has_client_address(leader):
+        if leader is None or leader == self.member:
             return None
         connection = self.connection(leader)
         return connection.ask if connection.problem is None else None

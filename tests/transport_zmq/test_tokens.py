@@ -21,6 +21,7 @@ from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.security.keys import KeyPair
 from quorate.transport_zmq.security.secret import Secrets, generate
 from quorate.transport_zmq.security.tokens import Token, TokenGrant
+from quorate.transport_zmq.server.permissions import _may_be_revoked
 from quorate.transport_zmq.sockets import channel, listener
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.client_connection import MAX_ABORTED_HANDSHAKES
@@ -342,7 +343,7 @@ def test_restarted_leader_takes_no_write_from_a_token_before_it_has_replayed_the
     node.start(configuration)
     grant, states = TokenGrant("web", frozenset(["client"])), []
     node.actor.signals.batch.add(
-        lambda: states.append((node.port._may_be_revoked(grant), "web" in node.actor.revocations))
+        lambda: states.append((_may_be_revoked(grant, node.actor), "web" in node.actor.revocations))
     )
     node.actor.signals.batch.fire()
 

@@ -77,7 +77,7 @@ class PeerTransport:
     Attributes:
         elsewhere: the peers whose last frame carried another cluster's id.
         client_addresses: the client addresses that peers have sent, by id.
-        on_knock: called when an authenticated guest asks for the guest port. None refuses that.
+        on_knock: called when an authenticated guest or command asks for the guest port. None refuses that.
     """
 
     def __init__(

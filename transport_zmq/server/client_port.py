@@ -31,26 +31,23 @@ from quorate.actors.supervision.node import NodeActor
 from quorate.actors.text import text_of
 from quorate.actors.tracing.context import TraceContext
 from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
-from quorate.raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed, TermNotCommitted
+from quorate.raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.side_store import is_store_query
-from quorate.transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood, Unauthorized
+from quorate.transport_zmq.errors import AnotherCluster, NotAnswerable, NotUnderstood
 from quorate.transport_zmq.refusal import (
     CLUSTER,
     DEAF,
     MALFORMED,
     MESSAGE_KIND,
-    NOT_ADMIN,
-    ROLE,
     TOO_LARGE,
     TOO_MANY_CLIENTS,
     Refusal,
 )
-from quorate.transport_zmq.security.allow_list import ADMIN, CLIENT, READER, Grant
-from quorate.transport_zmq.security.tokens import TokenGrant
+from quorate.transport_zmq.security.allow_list import READER, Grant
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.client_listener import ClientListener
 from quorate.transport_zmq.sockets.inbound import descriptor_of
@@ -60,19 +57,18 @@ from quorate.transport_zmq.statistics import SLOW_CLIENT, TOO_LATE
 from quorate.transport_zmq.wire.client_answers import DONE, of_error, of_reply
 from quorate.transport_zmq.wire.client_codec import (
     BACKUP,
-    CHANGE,
     CONTEXT,
     DUMP,
     HELLO,
     LEAVE,
     LOG_LEVEL,
+    MANAGE,
     PIECE,
     PROPOSE,
     READ,
     READ_LEASE,
     REQUESTS,
     STATUS,
-    TRANSFER,
     UNWATCH,
     WATCH,
     Answer,
@@ -86,18 +82,18 @@ from quorate.transport_zmq.wire.limits import REQUEST_VALUES, ClientLimits
 from .admission import AdmissionControl, SessionShares
 from .backups import Backups
 from .client_session import Caller, ConnectionId, Encode, Pending, Send
+from .management import Manage, Management
 from .node_info import greeting, origin, report, ways
+from .permissions import LEADER_KINDS, Permissions, may_batch
 from .translation import (
     BATCHABLE_COMMAND,
     CONSISTENCIES,
     Translator,
     farewell,
-    manages_tokens,
     message_of,
     of_encoded,
     queries_in,
     screen_outsider,
-    sets_quota,
 )
 from .unread import RETRY_S, Unread
 from .watches import Watches
@@ -109,16 +105,11 @@ MAX_WATCH_MS = 90_000  # expires disconnected clients' watches; live clients ren
 SWEEP_S = 1.0  # interval between checks for requests whose clients have timed out
 LATE_SWEEP_S = 5.0  # the interval when all pending requests are watches
 UNREAD = "earlier answers were not read yet"
-NOT_ADMIN_TOKEN = "the token {} lacks the admin role, which this request needs; create one with --role admin"
-READS_ONLY = "{} has the reader role, which allows only reads, watches and queries; writes need the client role"
-AT_WITNESS = "{} is a witness, which does not know the revoked tokens; use the members' secret for this request"
 
 _IMMEDIATE_KINDS = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
 _OF_DAEMON = (LOG_LEVEL, DUMP)
 _OF_BACKUP = (BACKUP, PIECE)
-_ADMIN_KINDS = (CHANGE, TRANSFER, *_OF_DAEMON, *_OF_BACKUP)  # a backup contains every client's session (contract A2)
-_OUT_OF_BAND_KINDS = frozenset((*_OF_DAEMON, *_OF_BACKUP))
-_LEADER_KINDS = frozenset((PROPOSE, CHANGE, TRANSFER, LEAVE))
+_OUT_OF_BAND_KINDS = frozenset((*_OF_DAEMON, *_OF_BACKUP, MANAGE))
 _LEADER_MESSAGES = (Propose, ChangeMembership, TransferLeadership)
 
 Forward = Callable[[Any], None]  # sends a message to the leader; the result of a proposal comes back encoded
@@ -136,6 +127,7 @@ class ClientPort:
         dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
         tracing: the node's tracing, or None.
         relay: returns how to reach the leader if clients cannot be redirected to it, and None otherwise.
+        service: the DNS name and port by which the member finds the other replicas; empty if there is none.
 
     Raises:
         InvalidAddress: `listen` is invalid.
@@ -155,6 +147,7 @@ class ClientPort:
         dump: Callable[[], bytes] | None = None,
         tracing: MemberTracing | None = None,
         relay: Callable[[], Forward | None] = lambda: None,
+        service: str = "",
     ) -> None:
         self.facts = facts
         self.set_log_level = set_log_level
@@ -190,6 +183,9 @@ class ClientPort:
         self._late_alarm = Alarm(LATE_SWEEP_S, self._sweep, network.loop)
         self._sessions = SessionShares()
         self._backups = Backups(member)
+        self._permissions = Permissions(member, self._addresses, network.statistics)
+        self._management: Management | None = None
+        self._service = service
 
     @property
     def address(self) -> str:
@@ -241,18 +237,22 @@ class ClientPort:
         set_log_level: Callable[[str | None], str] | None = None,
         dump: Callable[[], bytes] | None = None,
         relay: Callable[[], Forward | None] | None = None,
+        manage: Manage | None = None,
     ) -> None:
         """Send requests to a node from now on; opens the port like `listen`.
 
         Args:
             machine: the node's state machine, whose `encode_result` encodes results; None for a witness.
             facts, set_log_level, dump, relay: replace the constructor's, for parts that are built around the node.
+            manage: answers `MANAGE`; None refuses that.
         """
         self.listen()
         self.facts = facts or self.facts
         self.set_log_level = set_log_level or self.set_log_level
         self.dump = dump or self.dump
         self.relay = relay or self.relay
+        if manage is not None:
+            self._management = Management(self._network.loop, manage)
         self._actor = actor
         self._machine = machine
         self.translator = Translator(Capabilities(machine).encode_result)
@@ -262,13 +262,22 @@ class ClientPort:
             security.verifier.revoked = revocations
             revocations.on_revoked = self.keys_changed
 
-    def serve(self, connection: str, member: str, frame: bytes, send: Send, is_joining: bool = False) -> None:
-        """Serve a frame of requests from an authenticated member, which may do everything that an admin may.
+    def serve(
+        self,
+        connection: str,
+        member: str,
+        frame: bytes,
+        send: Send,
+        is_joining: bool = False,
+        forward: Forward | None = None,
+    ) -> None:
+        """Serve a frame of requests from a sender with a member's key, which may do everything that an admin may.
 
         Args:
             connection: identifies the sequence in which the requests are numbered.
             send: sends a frame of answers back.
             is_joining: whether the sender is not a member yet, so that it may only ask to be added.
+            forward: passes writes on to the leader. None for a member's requests, which could go in circles.
         """
         try:
             cluster, requests = self._requests_in(frame)
@@ -280,7 +289,7 @@ class ClientPort:
         if error is not None:
             self._answer_error(caller, [request.number for request in requests], error)
             return
-        self._forward = None  # forwarding again could go in circles
+        self._forward = forward
         self._serve(caller, None, cluster, requests, len(frame), lambda: member)
 
     def drain(self, timeout: float) -> bool:
@@ -344,6 +353,8 @@ class ClientPort:
         self._late_alarm.cancel()
         self._watches.clear()
         self._backups.clear()
+        if self._management is not None:
+            self._management.clear()
         self._callers.clear()
         self._answered.clear()
         self._unread.clear()
@@ -367,7 +378,7 @@ class ClientPort:
             statistics.refuse(refusal.reason, refusal.detail, source_of(frame))
             return
         statistics.count_received(len(frame), len(requests))
-        self._forward = self.relay() if any(request.kind in _LEADER_KINDS for request in requests) else None
+        self._forward = self.relay() if any(request.kind in LEADER_KINDS for request in requests) else None
         self._serve(caller, grant, cluster, requests, len(frame), partial(source_of, frame))
 
     def _serve(
@@ -396,20 +407,22 @@ class ClientPort:
         try:
             for kind, group in self._groups(requests):
                 together = list(group) if kind and has_capacity and self._forward is None else []
-                if together and self._may_begin(caller, together) and self._may_batch(kind, grant):
+                if together and self._may_begin(caller, together) and may_batch(kind, grant, self._actor):
                     with suppress(RaftError):  # fall back to one request at a time
                         messages.append(self._batch_message(caller, kind, together, now_s, budget))
                         continue
                 for request in together or group:
                     try:
                         if request.kind in _IMMEDIATE_KINDS:
-                            self._check_permission(request, grant)
+                            self._permissions.check(request, grant, self._actor)
                             self._put(messages)  # this request may refer to a collected one
                             self._answer_at_once(caller, request)
                         elif request.kind in _OUT_OF_BAND_KINDS:
-                            self._check_permission(request, grant)
+                            self._permissions.check(request, grant, self._actor)
                             if request.kind in _OF_BACKUP:
                                 self._back_up(caller, request, now_s)
+                            elif request.kind == MANAGE:
+                                self._manage(caller, request, now_s)
                             else:
                                 self._answer(
                                     caller, [Answer(request.number, DONE, self._answer_daemon_request(request))]
@@ -456,10 +469,6 @@ class ClientPort:
             and len(numbers) == len(requests)
             and numbers.isdisjoint(caller.pending)
         )
-
-    def _may_batch(self, kind: int, grant: Grant | None) -> bool:
-        """Whether batchable requests of this kind are certain to pass `_check_permission`."""
-        return grant is None or ((kind != PROPOSE or grant.may_act_as(CLIENT)) and not self._may_be_revoked(grant))
 
     def _batch_message(
         self, caller: Caller, kind: int, requests: list[Request], now_s: float, budget: result_codec.Budget
@@ -563,29 +572,18 @@ class ClientPort:
             self._admission.begin(pending)
             self._backups.read(caller.connection, reply)
 
-    def _check_permission(self, request: Request, grant: Grant | None) -> None:
-        if grant is None:
-            return
-        kind, actor = request.kind, self._actor
-        if (kind in _ADMIN_KINDS or sets_quota(request) or manages_tokens(request)) and not grant.may_act_as(ADMIN):
-            self._network.statistics.refuse(NOT_ADMIN, "", grant.name)
-            raise Unauthorized(grant.name, "" if type(grant) is not TokenGrant else NOT_ADMIN_TOKEN.format(grant.name))
-        if kind in _LEADER_KINDS and not grant.may_act_as(CLIENT):
-            self._network.statistics.refuse(ROLE, "a reader may not write", grant.name)
-            raise Unauthorized(grant.name, READS_ONLY.format(grant.name))
-        if actor is None or not self._may_be_revoked(grant):
-            return
-        # Reads are harmless: this node's data is older than any revocation that it has missed.
-        if kind in (PROPOSE, CHANGE, TRANSFER):
-            if actor.leader == self._member:
-                raise TermNotCommitted(actor.position["term"])
-            raise NotLeader(actor.leader, self._addresses.get(actor.leader or ""))
-        if kind in _OF_DAEMON and actor.revocations is None:
-            raise Unauthorized(grant.name, AT_WITNESS.format(self._member))
-
-    def _may_be_revoked(self, grant: Grant | None) -> bool:
-        """Whether the client has a token, and the node may have missed its revocation."""
-        return type(grant) is TokenGrant and self._actor is not None and not self._actor.is_current
+    def _manage(self, caller: Caller, request: Request, now_s: float) -> None:
+        """Pass a request to this member's management, whether or not it has a cluster; raise to refuse it."""
+        kind, number, grace_ms, argument = request
+        assert type(argument) is bytes
+        if self._management is None:
+            raise NotUnderstood(self._member, kind)
+        if number in caller.pending:
+            raise Refusal(MALFORMED, "another pending request has the same id")
+        self._admission.check(caller, len(argument))
+        pending = Pending(caller, [number], False, _of_bytes, len(argument), now_s + grace_ms / 1000)
+        self._admission.begin(pending)
+        self._management.begin(argument, partial(self._on_reply, pending))
 
     def _message(
         self,
@@ -599,7 +597,7 @@ class ClientPort:
         """Register a request, and return the message for the node, or None if it is answered; raise to refuse it."""
         kind, number, grace_ms, argument = request
         context, self._context = self._context, None
-        self._check_permission(request, grant)
+        self._permissions.check(request, grant, self._actor)
         if kind != PROPOSE and not request.is_known:
             self._network.statistics.refuse(MESSAGE_KIND, repr(kind), "a client")
             raise NotUnderstood(self._member, kind)
@@ -786,6 +784,8 @@ class ClientPort:
             leader = self._member  # clients take this to mean: send your writes here
         limits = (None if actor is None else actor.session_limits) or self._session_limits
         about = greeting(self._member, leader, self._machine, limits, self._limits.frame_bytes)
+        if self._service:
+            about["service"] = self._service
         if actor is not None:
             commit_index, committed = actor.committed
             # Include both configurations, since a pending change may still be rolled back.
@@ -793,3 +793,7 @@ class ClientPort:
             about.update(origin(actor.session_machine), members=members, commit_index=commit_index)
             about.update(feature_level=actor.feature_level, traces=self.tracing is not None)
         return {**about, **ways(self._addresses, self._network.security)}
+
+
+def _of_bytes(number: int, result: bytes) -> Answer:
+    return Answer(number, DONE, result_codec.encode(result))

@@ -65,6 +65,7 @@ DUMP = 13  # answered with the daemon's debug dump, as JSON; argument: nil
 CONTEXT = 14  # argument: the span of the next request in the frame, see `actors.tracing.context`; not answered
 BACKUP = 15  # takes a copy of the state and returns its description, see `server/backups.py`; argument: nil
 PIECE = 16  # the next piece of the copy that this connection has taken; argument: nil
+MANAGE = 17  # for this member alone, see `server/management.py`; argument: a msgpack map
 
 _NOTHING = type(None)
 _ARGUMENTS: dict[int, tuple[type, ...]] = {
@@ -84,6 +85,7 @@ _ARGUMENTS: dict[int, tuple[type, ...]] = {
     CONTEXT: (bytes,),
     BACKUP: (_NOTHING,),
     PIECE: (_NOTHING,),
+    MANAGE: (bytes,),
 }
 
 MAX_NUMBER = (1 << 63) - 1

@@ -31,6 +31,8 @@ from quorate.transport_zmq.security.keys import KeyPair
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import Token
 
+from .service import given_service, has_local_client_port, names_service
+
 if TYPE_CHECKING:
     from quorate.client.client import Client
 
@@ -139,14 +141,20 @@ def connected(as_json: bool, **settings: Any) -> Iterator[Client]:
     from quorate.client.client import Client
 
     kind = Client if "gevent" in sys.modules else PlainClient
-    if option_value("no_discover"):
-        settings["discover"] = False
     try:
         settings.update(credentials())
-        with kind(option_value("endpoints"), **settings) as client:
+        with kind(**destination(), **settings) as client:
             yield client
     except (RaftError, TransportError, OutOfBounds) as error:
         fail(error, as_json)
+
+
+def destination() -> dict[str, Any]:
+    """Return where a client connects, from a command's options and the environment, as keyword arguments."""
+    has_own_identity = option_value("token_file") or option_value("key_file") or environment.TOKEN in os.environ
+    if uses_default_endpoints() and not has_own_identity and names_service() and not has_local_client_port():
+        return {"endpoints": given_service(option_value("secret_file")), "discover": False}
+    return {"endpoints": option_value("endpoints"), "discover": not option_value("no_discover")}
 
 
 def credentials() -> dict[str, Any]:
@@ -321,7 +329,7 @@ _OPTIONS = (
         default=environment.endpoints,
         metavar="HOST:PORT,...",
         help="Client addresses of one or more members; the rest are discovered.  [QUORATE_ENDPOINTS]"
-        f"  [default: {environment.DEFAULT_ENDPOINTS}]",
+        f"  [default: the replicas at QUORATE_DISCOVER, or else {environment.DEFAULT_ENDPOINTS}]",
     ),
     *_TOKEN_OPTIONS,
     _connection_option(

@@ -21,7 +21,7 @@ from quorate.transport_zmq.errors import CannotListen, InvalidAddress
 from quorate.transport_zmq.security.tokens import Token
 from quorate.transport_zmq.sockets.address import Address
 
-from .asking import credentials, given_flags, option_value, with_connection_options
+from .asking import credentials, destination, given_flags, option_value, with_connection_options
 from .settings_options import refuse
 
 # The extra "gateway": each library's lowest version, and the first that is too new.
@@ -138,16 +138,19 @@ def command(
     from quorate.gateway.server import Certificate
 
     endpoints = option_value("endpoints")
+    discover = not option_value("no_discover")
     try:
         Deadline(timeout)
         own = _no_credentials() if require_token else credentials()
+        place: dict[str, Any] = {"endpoints": endpoints, "discover": discover} if require_token else destination()
         settings_from(endpoints, None, own.get("keys"), own.get("server_keys", ()), None, own.get("token"))
     except RaftError as error:
         refuse(error)
-    discover = not option_value("no_discover")
 
     def connect(token: Token | None) -> AsyncClient:
-        identity: dict[str, Any] = own if token is None else {"token": token}
+        if token is None:
+            return AsyncClient(machine=AnyMachine, **place, **own)
+        identity: dict[str, Any] = {"token": token}  # which only a client port accepts
         return AsyncClient(endpoints, machine=AnyMachine, discover=discover, **identity)
 
     certificate = Certificate(tls_cert, tls_key) if tls_cert and tls_key else None

@@ -52,17 +52,21 @@ class ClusterConnections(RemoteLinks):
 
     Args:
         discovery: the member list, shared with the client's other cores.
+        security: the keys to use if the settings have none.
 
     Attributes:
         refreshes: whether the nodes are asked for the members and their keys periodically.
         refreshed_s: when the refresh timer last ran. It falls behind while the event loop is not running.
     """
 
-    def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
-        endpoints, machine, keys, server_keys, _, token = settings
+    def __init__(
+        self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery, security: Security | None = None
+    ) -> None:
+        endpoints, machine, keys, server_keys, _, token, _ = settings
         ways = [(Address.parse(each), server_keys[index : index + 1]) for index, each in enumerate(endpoints)]
         super().__init__(loop, None if machine is None else machine())  # before the network, because it may raise
-        security = None if keys is None and token is None else Security(keys, AllowList(None), token=token)
+        if keys is not None or token is not None:
+            security = Security(keys, AllowList(None), token=token)
         self._network = Network(security, resolve=resolve, loop=loop)
         self._cluster = 0
         self._leader: str | None = None
@@ -449,6 +453,15 @@ class ClusterConnections(RemoteLinks):
     def _set_probe(self) -> None:
         searched_s = time.monotonic() - self._search_s
         self._probe_alarm.set(min(max(PROBE_S, searched_s / PROBE_SHARE), MAX_PROBE_S))
+
+
+def connect(settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> ClusterConnections:
+    """Open the connections that the settings ask for."""
+    if settings.service is None:
+        return ClusterConnections(settings, loop, resolve, discovery)
+    from .replicas import ReplicaConnections  # imported lazily: only the command line needs it
+
+    return ReplicaConnections(settings, loop, resolve, discovery)
 
 
 def _rank(node: NodeConnection) -> tuple[bool, bool]:

@@ -46,6 +46,7 @@ from quorate.transport_zmq.wire.client_codec import (
     HELLO,
     LEAVE,
     LOG_LEVEL,
+    MANAGE,
     PIECE,
     PROPOSE,
     READ,
@@ -77,7 +78,7 @@ Argument = bytes | str | None
 _KINDS = {LINEARIZABLE: READ, LEASE: READ_LEASE, STALE: READ_STALE}
 _QUERIES = (READ, READ_LEASE, READ_STALE)
 _READS = (*_QUERIES, WATCH)
-_OF_NODE = (HELLO, STATUS, LOG_LEVEL, DUMP)  # a response to these does not prove that the node serves its cluster
+_OF_NODE = (HELLO, STATUS, LOG_LEVEL, DUMP, MANAGE)  # a response does not prove that the node serves its cluster
 _DATA, _REPLY = attrgetter("data"), attrgetter("reply")
 _PLAIN = plain(b"")  # first byte of a sessionless command, which is never resent and so gets a long timeout
 

@@ -1,8 +1,7 @@
 """The pipes between guests and members on other hosts, over ZeroMQ.
 
-A member opens its guest port only on demand. So a guest first sends `KNOCK` to the member's peer port, which cannot
-answer. The member then opens its guest port, with the same keys. A connection to that port begins with `KNOCK` too, and
-continues as a stream of msgpack, cut into frames. An empty frame ends it.
+A guest first sends `KNOCK` to the member's peer port, so that the member opens its `GuestPort`. A connection to that
+port begins with `KNOCK` too, and continues as a stream of msgpack, cut into frames. An empty frame ends it.
 """
 
 from __future__ import annotations
@@ -13,43 +12,34 @@ from dataclasses import replace
 from functools import partial
 
 import msgpack
-import zmq
 
-from quorate.actors.log import logger
 from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.storage.real_disk import DirectoryInUse
-from quorate.member.sharing.owner import MAX_ATTACHED, Owner
+from quorate.member.sharing.owner import Owner
 from quorate.member.sharing.protocol import MAX_BACKLOG_BYTES, Message, Pipe, Receiver
 from quorate.member.sharing.rendezvous import DirectoryRendezvous
 from quorate.runtime.keys import MemberKeys
 from quorate.runtime.settings import Settings
 from quorate.system.paths import is_dir
-from quorate.transport_zmq.errors import CannotListen, InvalidSecret, KeyFileError
+from quorate.transport_zmq.errors import InvalidSecret, KeyFileError
 from quorate.transport_zmq.security.allow_list import PEER
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.client_connection import ClientConnection
-from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT, ClientListener
+from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
 from quorate.transport_zmq.sockets.connection import Connection, Route
+from quorate.transport_zmq.sockets.knock import guest_address
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.sockets.security import Security
 from quorate.transport_zmq.wire.frame import KNOCK
 
 from .visit import MemberEnd, NotReached
 
-PORT_OFFSET = 400  # 7101 becomes 7501, after a daemon's 7201 and 7301, and a gateway's 7401
-MAX_PORT = 65_535
 FRAME_BYTES = 1 << 18
 RETRY_S = 0.005  # while ZeroMQ's queue is full
 OPENING_S = 0.01  # about what a member needs to open the port; ZeroMQ retries only after 100 ms
 LINGER_MS = 100  # for a guest's last frames, which close its session
 SWEEP_S = 10.0
-
-
-def guest_address(peer_address: Address) -> Address:
-    """Return where a member serves guests."""
-    port = peer_address.port + PORT_OFFSET
-    return peer_address._replace(port=port if port <= MAX_PORT else peer_address.port - PORT_OFFSET)
 
 
 class FramePipe:
@@ -128,44 +118,22 @@ class FramePipe:
 
 
 class GuestPort:
-    """A member's guest port. It is open from the first knock until the member stops in this process."""
+    """The guests at a member's guest port, until the member stops in this process."""
 
     def __init__(self, owner: Owner) -> None:
-        runtime = owner.runtime
         self._owner = owner
-        self._forwarding = runtime.forwarding
-        self._address = guest_address(Address.parse(runtime.forwarding.transport.address))
-        self._listener: ClientListener | None = None
+        self._port = owner.runtime.forwarding.guest_port
         self._pipes: dict[bytes, FramePipe] = {}  # by routing id
         self._sweep_alarm = Alarm(SWEEP_S, self._sweep)
-        self._knocked = GEVENT.event()
-        runtime.resources.callback(self._close)
-        runtime.resources.callback(GEVENT.spawn(self._open))  # in a task, since it may have to resolve a name
+        owner.runtime.resources.callback(self._close)
+        self._port.on_guest = self.receive
+        self.knock = self._port.knock
 
-    def knock(self) -> None:
-        self._knocked.set()
-
-    async def _open(self) -> None:
-        runtime = self._owner.runtime
-        while self._listener is None:
-            await GEVENT.wait(self._knocked, None)
-            self._knocked.clear()
-            if self._forwarding.is_closed:
-                return  # a task that has been stopped may still take a step
-            try:
-                self._listener = ClientListener(
-                    self._forwarding.network, self._address, FRAME_BYTES, MAX_ATTACHED, self._receive, role=PEER
-                )
-            except CannotListen as error:
-                logger.warning("member {} cannot serve a guest from another host: {}", runtime.settings.name, error)
-        runtime.keys.watch(self._listener.keys_changed)
-
-    def _receive(self, connection: bytes, frame: zmq.Frame) -> None:
-        assert self._listener is not None
+    def receive(self, connection: bytes, frame: bytes) -> None:
         if connection in self._pipes:
-            self._pipes[connection].receive(frame.bytes)
-        elif frame.bytes == KNOCK:  # anything else is the rest of a stream that has broken
-            pipe = FramePipe(partial(self._listener.send, connection), partial(self._pipes.pop, connection))
+            self._pipes[connection].receive(frame)
+        elif frame == KNOCK:  # anything else is the rest of a stream that has broken
+            pipe = FramePipe(partial(self._port.send, connection), partial(self._pipes.pop, connection))
             self._pipes[connection] = pipe
             MemberEnd(self._owner, pipe)
             self._sweep_alarm.set()
@@ -180,8 +148,6 @@ class GuestPort:
         self._sweep_alarm.cancel()
         for pipe in list(self._pipes.values()):
             pipe.end()
-        if self._listener is not None:
-            self._listener.close()
 
 
 class SystemDialer:
@@ -271,7 +237,7 @@ async def _connect(network: Network, address: Address, key: str | None, timeout_
     if not connection.connected:
         raise NotReached(
             f"its guest port {address.port} cannot be reached; check that no firewall blocks it and no other program "
-            "uses it. Daemons have no guest port"
+            "uses it"
         )
     connection.send(KNOCK)
     taken_over.push(resources.pop_all())

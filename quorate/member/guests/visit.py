@@ -89,7 +89,7 @@ class GuestEnd(_End):
         if self._refusal:
             raise TurnedAway(self._refusal)
         if self.is_closed or not has_answered:
-            raise NotReached("its guest port does not answer")
+            raise NotReached("its guest port does not answer; a daemon serves no guests")
 
     def open(self, receiver: Receiver) -> None:
         super().open(receiver)

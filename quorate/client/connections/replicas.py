@@ -1,0 +1,292 @@
+"""A command's connections to the replicas behind a DNS name. They need no client port, but the members' secret.
+
+A stale record may lead to a member of another service with the same secret. So a replica must report the name that
+was looked up, and no request but `STATUS` is sent before the replicas have answered and agree on their cluster.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.errors import Unavailable
+from quorate.actors.runtime.alarm import Alarm
+from quorate.actors.runtime.loop import Loop, PendingResult
+from quorate.client.settings import Service, Settings
+from quorate.raft.errors import RaftError
+from quorate.transport_zmq.errors import NotAdmitted, NotConnected
+from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.sockets.address import Address, Resolve
+from quorate.transport_zmq.sockets.connection import Connection, Route
+from quorate.transport_zmq.sockets.knock import Knock, KnockingConnection, guest_address
+from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.security import Security
+from quorate.transport_zmq.wire.client_codec import MANAGE, STATUS
+
+from .cluster import MAX_DISCOVERED, ClusterConnections
+from .member_list import Discovery
+from .node import About, NodeConnection, Reply
+
+if TYPE_CHECKING:
+    from quorate.actors.supervision.supervisor import Request
+
+CUT_ANSWER = 8  # some name servers answer with only this many addresses, chosen at random
+REPEATED_LOOKUPS = 12  # then look up this often, which misses one of twelve replicas once in 40,000 times
+LOOKUP_S = 2.0  # interval between lookups
+SURVEY_S = 1.0  # how long the other addresses get to answer, once one has
+FORGET_S = 5.0  # after this long, an address that is neither listed nor connected is dropped
+MAX_HANG_UPS = 2  # one proves nothing, since a port that closes hangs up too
+
+
+def security_of(service: Service) -> Security | None:
+    """Return the keys of a member of the service."""
+    return None if service.secrets is None else Security(None, AllowList(None), service.secrets)
+
+
+class ReplicaConnection(NodeConnection):
+    """The connection to one replica's guest port.
+
+    Args:
+        address: the replica's peer address, with an IP address.
+        service: the name and port that have led to it.
+        doubt: returns why no replica may be sent requests yet, or "".
+    """
+
+    def __init__(
+        self,
+        network: Network,
+        address: Address,
+        service: Address,
+        cluster: Callable[[int, bool], int],
+        on_change: Callable[[], None],
+        doubt: Callable[[], str] = lambda: "",
+    ) -> None:
+        self._service = service
+        self._doubt = doubt
+        self._knock = Knock.UNANSWERED
+        self._hang_ups = 0
+        keys = [] if network.security is None else network.security.shared_keys
+        super().__init__(network, address, keys, cluster, on_change)
+
+    @property
+    def has_outcome(self) -> bool:
+        """Whether the replica has answered, or is known not to be there."""
+        return self.about is not None or self.refusal is not None or self._knock is Knock.REFUSED
+
+    @property
+    def problem(self) -> str | None:
+        if self.about is not None or self.refusal is not None or self.is_elsewhere:
+            return super().problem
+        if self._channel.connected:
+            return "it does not answer commands, probably because it runs an older release; upgrade it"
+        match self._knock:
+            case Knock.REFUSED:
+                return "connection refused"
+            case Knock.HEARD:
+                return (
+                    f"its guest port {guest_address(self.address).port} cannot be reached; check that no firewall "
+                    "blocks it, that no other program uses it, and that the replica does not run an older release"
+                )
+        return "no answer"
+
+    @property
+    def is_trusted(self) -> bool:
+        return bool(self.cluster) and not self._doubt()
+
+    def ask_local(self, kind: int, argument: str | None, reply: Reply) -> None:
+        if kind != STATUS and (doubt := self._doubt()):
+            reply(NotConnected(self.name, doubt), None)
+        else:
+            super().ask_local(kind, argument, reply)
+
+    def manage(self, request: bytes, timeout_s: float, reply: Reply) -> None:
+        """Send `MANAGE`. The replica must have answered the hello."""
+        self._ask(MANAGE, [request], timeout_s, [reply])
+        self._flush_later()
+
+    def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
+        def changed() -> None:
+            on_change()
+            self._knock = Knock.UNANSWERED
+            self._on_connection()
+
+        return KnockingConnection(self._network, route, changed, self._receive, self._on_close, self._on_knock)
+
+    def _on_knock(self, outcome: Knock) -> None:
+        self._knock = outcome
+        self._hang_ups = self._hang_ups + 1 if outcome is Knock.HUNG_UP else 0
+        if self._hang_ups >= MAX_HANG_UPS:
+            self._refuse(NotAdmitted.replica_secret(self.endpoint, has_secret=self._network.security is not None))
+        else:
+            self.refusal = None
+            self._on_change()
+
+    def _on_hello(self, error: Exception | None, told: Any) -> None:
+        own = self._service
+        if error is None and not own.is_literal and _plain(told.get("service", "")) != _plain(str(own)):
+            self._greeted = False
+            self._refuse(NotAdmitted.replica_service(self.endpoint, str(own), told.get("service", "")))
+        else:
+            super()._on_hello(error, told)
+
+
+class ReplicaConnections(ClusterConnections):
+    """The connections to all addresses of a name, which is looked up again as long as the client runs."""
+
+    def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
+        assert settings.service is not None
+        self._service = settings.service.address
+        self._listed_s: dict[ReplicaConnection, float] = {}  # when a lookup last returned each address
+        self._has_looked_up = False
+        self._survey_ends_s = math.inf
+        self._survey_alarm = Alarm(SURVEY_S, self._review, loop)
+        self._doubt = "the replicas have not answered yet"
+        plain = settings._replace(endpoints=[], token=None)
+        super().__init__(plain, loop, resolve, discovery, security_of(settings.service))
+        self._stop_looking = loop.spawn(self._keep_looking)
+
+    def members(self) -> tuple[str, ...]:
+        return super().members() or (str(self._service),)
+
+    def submit(self, member: str, request: Request) -> PendingResult:
+        if self.closed or self._cluster or self._blocking_error() is not None:
+            return super().submit(member, request)
+        future = self.loop.future()
+        future.answer(NotConnected(member, self._problems().get(member, "no answer")), None)
+        return future
+
+    async def about(self, deadline: Deadline) -> About:
+        try:
+            return await super().about(deadline)
+        except Unavailable:
+            what = f"no replica of {self._service} could serve the request"
+            advice = "check QUORATE_DISCOVER, and see `quorate status`"
+            raise Unavailable(what, deadline.timeout_s, self._problems(), advice) from None
+
+    async def find_others(self, deadline: Deadline) -> None:
+        """Do nothing: the name lists them."""
+
+    async def wait_connected(self, deadline: Deadline, *, discovered: bool = False) -> None:
+        """Wait for the replicas' first answers, for up to half of the remaining time."""
+        latest = Deadline(deadline.left_s / 2)
+        while not self._is_surveyed and not self.closed and latest.left_s:
+            await self.wait(self.version, latest.left_s)
+        if not self._nodes:
+            await self.about(Deadline(0))  # raises, and says why
+
+    def close(self, session: int | None = None) -> None:
+        self._stop_looking()
+        self._survey_alarm.cancel()
+        super().close(session)
+
+    def _blocking_error(self) -> RaftError | None:
+        return super()._blocking_error() if self._nodes else None
+
+    def _problems(self) -> dict[str, str]:
+        if not self._nodes:
+            problem = "the name does not resolve" if self._has_looked_up else "the name server has not answered"
+            return {str(self._service): problem}
+        return {
+            node.name: node.problem or (self._doubt if node.cluster else "it has no cluster") or "it is not ready"
+            for node in self._nodes
+        }
+
+    @property
+    def _is_surveyed(self) -> bool:
+        has_all = self._has_looked_up and all(node.has_outcome for node in self._listed_s)
+        return has_all or self.loop.now_s() >= self._survey_ends_s
+
+    def _check_cluster(self, cluster: int, serves: bool = False) -> int:
+        """Check a replica's cluster id, but leave the choice of a cluster to `_review`."""
+        return super()._check_cluster(cluster)
+
+    def _on_change(self, node: NodeConnection) -> None:
+        super()._on_change(node)
+        if node.about is not None and self._survey_ends_s == math.inf:
+            self._survey_ends_s = self.loop.now_s() + SURVEY_S
+            self._survey_alarm.set()
+        self._review()
+
+    def _review(self) -> None:
+        """Adopt the replicas' cluster, once they have answered and there is only one."""
+        if self.closed or (self._cluster and not self._doubt):
+            return
+        if not self._is_surveyed:
+            if self._survey_ends_s < math.inf:
+                self._survey_alarm.set(self._survey_ends_s - self.loop.now_s())
+            return
+        clusters = {node.cluster for node in self._ready if node.cluster}
+        doubt = ""
+        if len(clusters) > 1:
+            doubt = (
+                f"{self._service.host} leads to members of {len(clusters)} clusters; remove the stale DNS records, or "
+                "set QUORATE_DISCOVER to the IP address and port of one replica"
+            )
+        elif clusters:
+            self._cluster = self.discovery.cluster = clusters.pop()
+        is_news = doubt != self._doubt or self._cluster
+        self._doubt = doubt
+        if self._cluster:
+            for node in list(self._ready):
+                super()._on_change(node)  # its report of the leader counts now
+        if is_news:
+            self._wake()
+
+    async def _keep_looking(self) -> None:
+        while not self.closed:
+            addresses = await self._look_up()
+            if self.closed:
+                return
+            self._follow(addresses)
+            await self.loop.sleep(LOOKUP_S)
+
+    async def _look_up(self) -> list[Address]:
+        """Return the addresses of one family, since a replica may have both. Replicas prefer IPv4 too."""
+        service = self._service
+        if service.is_literal:
+            return [service]
+        hosts: set[str] = set()
+        for _ in range(REPEATED_LOOKUPS):
+            answer = await self.loop.run_blocking(self._network.resolve, service.host)
+            hosts.update(answer)
+            if len(answer) < CUT_ANSWER:
+                break
+        ipv4 = {host for host in hosts if ":" not in host}
+        return [Address(host, service.port) for host in sorted(ipv4 or hosts)]
+
+    def _follow(self, addresses: list[Address]) -> None:
+        """Connect to new addresses, and drop those of replicas that are gone."""
+        now_s = self.loop.now_s()
+        known = {node.address: node for node in self._listed_s}
+        for address in addresses:
+            if address in known:
+                self._listed_s[known[address]] = now_s
+            elif len(self._listed_s) < MAX_DISCOVERED:
+                self._listed_s[self._open_replica(address)] = now_s
+        gone = [node for node, at_s in self._listed_s.items() if now_s - at_s > FORGET_S and node.about is None]
+        for node in gone if addresses else ():
+            del self._listed_s[node]
+            node.close()
+        self._endpoints = [*self._listed_s]
+        self._nodes = [*self._listed_s]
+        self._names = self._leader_node = None
+        self._has_looked_up = True
+        self._review()
+
+    def _open_replica(self, address: Address) -> ReplicaConnection:
+        node: ReplicaConnection = ReplicaConnection(
+            self._network,
+            address,
+            self._service,
+            self._check_cluster,
+            lambda: self._on_change(node),
+            lambda: self._doubt,
+        )
+        return node
+
+
+def _plain(service: str) -> str:
+    """Return a service's name without the differences that DNS ignores, and without the port."""
+    return service.rpartition(":")[0].lower().removesuffix(".")
