@@ -148,6 +148,18 @@ def restore(
     return new.snapshot
 
 
+def restore_member(file: Path, folder: Path, node: str, address: str, machine: Callable[[], StateMachine]) -> None:
+    """Like `restore` for a cluster of one, into an existing folder; the member's own machine must load the backup.
+
+    After an error the folder must be deleted.
+    """
+    with opened_backup(file) as source:
+        new = NewCluster(source.snapshot, {node: address}, SKIPPED, time.time(), _random_incarnation)
+        _check_loads(machine, source.pieces)
+        (identity,) = new.identities
+        _create(folder, identity, new.snapshot, iter(new.content(source.pieces, machine)()))
+
+
 def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMachine] | None = None) -> BackupFile:
     """Check that `restore` would accept a backup, without creating a cluster.
 

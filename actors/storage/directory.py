@@ -46,7 +46,7 @@ from .alarms import Alarm, LoopAlarms
 from .batches import Batches
 from .ownership import delete_stored
 from .policy import ALWAYS, NEVER, SyncPolicy
-from .real_disk import RealDisk, needing_space, problem_of
+from .real_disk import RealDisk, check_is_whole, needing_space, problem_of
 from .space import RETRY_S, Reserve, carry_out, is_small
 from .transfers import StoredContent, content_in_directory
 from .worker import Worker
@@ -139,6 +139,7 @@ class DirectoryStorage:
         if self._disk is None:
             with needing_space(self.directory, self._needed_bytes):
                 self._disk = RealDisk(self.directory)
+        check_is_whole(self._disk)
         return self._disk
 
     def preload(self) -> None:

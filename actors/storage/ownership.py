@@ -23,7 +23,7 @@ from quorate.system.files import is_leftover, is_valid_name, open_file
 from quorate.system.paths import exists, is_dir, is_file
 
 from . import address_file, first_limits, notes_file, skipped
-from .real_disk import LOCK, ReadableDirectory, RealDisk, held
+from .real_disk import LOCK, RENEWAL, ReadableDirectory, RealDisk, held
 
 CRASH = "crash.json"
 """The daemon's crash report."""
@@ -33,13 +33,16 @@ SOCKET = "socket"  # at which other processes attach to an embedded member
 PROCESSES = "processes"  # the folder in which they are listed
 ORIGIN = "origin"  # since when a member has known its cluster
 CHARTER = "charter"  # which cluster a replica has met, or has agreed to start
+REPLACED = "replaced-"  # begins the name of a folder with a member's previous data; see `renewal.py`
 
 # These are written as NAME.new first.
-_REPLACED = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN, CHARTER)
+_WRITTEN_AS_NEW = (address_file.FILE, first_limits.FILE, skipped.FILE, CRASH, JOINING, ORIGIN, CHARTER)
 _WRITTEN_IN_PLACE = (LOCK, notes_file.FILE, notes_file.DIVERGED)
-_AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _REPLACED for end in ("", ".new"))
+_AUXILIARY_FILES = _WRITTEN_IN_PLACE + tuple(name + end for name in _WRITTEN_AS_NEW for end in ("", ".new"))
+_CHARTER_FILES = (CHARTER, CHARTER + ".new")
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
+_OF_RENEWALS = re.compile(rf"{RENEWAL}|{REPLACED}[0-9a-f]{{16}}(-\d+)?")
 _OF_PROCESSES = re.compile(r"owner|address|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
 
 
@@ -118,6 +121,7 @@ def check_may_begin(directory: Path, besides: Collection[Path] = ()) -> None:
             may_stay = not _is_ours(entry.name)
         else:
             may_stay = entry.name == _OF_FILE_SYSTEMS or is_leftover(entry.name) or _is_creation_leftover(entry)
+            may_stay = may_stay or _outlives_data(entry)
         if not may_stay:
             raise DirectoryInTheWay(directory, repr(entry.name))
 
@@ -158,6 +162,9 @@ def clear(directory: Path) -> None:
     disk = RealDisk(directory)
     try:
         delete_stored(disk)
+        for name in set(disk.names()) & set(_CHARTER_FILES):
+            disk.delete(name)
+        shutil.rmtree(directory / RENEWAL, ignore_errors=True)
         disk.delete(LOCK)
         if (directory / SOCKET).is_socket():
             (directory / SOCKET).unlink()
@@ -170,7 +177,7 @@ def clear(directory: Path) -> None:
 
 
 def delete_stored(disk: RealDisk) -> None:
-    """Delete Quorate's own files from a data directory, leaving any other files.
+    """Delete Quorate's own files from a data directory, leaving `CHARTER` and any other files.
 
     The identity file is deleted first. After a crash midway, the remaining files then look like an unfinished new
     directory and not like a damaged one.
@@ -178,13 +185,24 @@ def delete_stored(disk: RealDisk) -> None:
     if IDENTITY in disk.names():
         disk.delete(IDENTITY)
         disk.sync_directory()
-    for name in disk.names():
-        if _is_ours(name):
-            disk.delete(name)
+    for name in member_files(disk.directory):
+        disk.delete(name)
+
+
+def member_files(directory: Path) -> list[str]:
+    """Return the names of the files that belong to one incarnation of a member."""
+    return [name for name in ReadableDirectory(directory).names() if _is_ours(name) and name not in _CHARTER_FILES]
 
 
 def _is_ours(name: str) -> bool:
     return files.is_ours(name) or name in _AUXILIARY_FILES
+
+
+def _outlives_data(entry: Path) -> bool:
+    """Whether a member leaves this in its directory when it starts again with nothing."""
+    if entry.name in _CHARTER_FILES:
+        return is_file(entry) and exists(entry.with_name(LOCK))  # without a lock file, no member has been here
+    return bool(_OF_RENEWALS.fullmatch(entry.name)) and is_dir(entry)
 
 
 def _lists_processes(folder: Path) -> bool:

@@ -18,10 +18,14 @@ from quorate.raft.errors import NoEffect
 from quorate.raft.storage.errors import DamagedStorage, StorageError
 from quorate.raft.storage.files import BALLAST
 from quorate.raft.storage.identity import FILE as IDENTITY
+from quorate.raft.storage.identity import read_identity
 from quorate.system import files
 from quorate.system.paths import exists, is_dir
 
 LOCK = "lock"
+RENEWAL = "quorate-renewal"  # the folder in which a member's data is replaced; see `renewal.py`
+MOVING_OUT = "moving-out"
+MOVING_IN = "moving-in"
 ATTEMPTS = 5  # attempts to read the directory of a running member
 PAUSE_S = 0.1  # between attempts
 _NEW = os.O_RDWR | os.O_CREAT | os.O_EXCL
@@ -237,6 +241,24 @@ def held(directory: Path) -> Iterator[None]:
         os.close(lock)
 
 
+def renewal_folder(directory: Path, incarnation: int, step: str) -> Path:
+    """Return the folder that exists while the data with this incarnation is `MOVING_OUT`, or new data `MOVING_IN`."""
+    return directory / RENEWAL / f"{incarnation:016x}.{step}"
+
+
+def check_is_whole(disk: ReadableDirectory) -> None:
+    """Raise `StorageError` if a member's data is half replaced."""
+    directory = disk.directory
+    if not is_dir(directory / RENEWAL) or IDENTITY not in disk.names():
+        return
+    incarnation = read_identity(disk).incarnation
+    if any(is_dir(renewal_folder(directory, incarnation, step)) for step in (MOVING_OUT, MOVING_IN)):
+        raise StorageError(
+            f"the member has not finished replacing its data, part of which is in {directory / RENEWAL}; start it "
+            "with all of its files in place, so that it can finish"
+        )
+
+
 def read_with_retries[Found](
     directory: Path, read: Callable[[ReadableDirectory], Found]
 ) -> tuple[ReadableDirectory, Found]:
@@ -249,10 +271,12 @@ def read_with_retries[Found](
 
     Raises:
         DamagedStorage, FileNotFoundError: every attempt failed.
+        StorageError: see `check_is_whole`.
     """
     for attempt in range(ATTEMPTS):
         disk = ReadableDirectory(directory)
         try:
+            check_is_whole(disk)
             return disk, read(disk)
         except DamagedStorage, FileNotFoundError:
             disk.close()

@@ -22,7 +22,7 @@ from quorate.raft.storage.recovery import Recovered, recover
 from quorate.system.paths import is_file
 
 from .notes_file import forget_if_applied
-from .real_disk import ReadableDirectory, RealDisk, read_with_retries
+from .real_disk import ReadableDirectory, RealDisk, check_is_whole, read_with_retries
 
 FILE = "skipped"
 MAGIC = b"QUORATEK"
@@ -75,6 +75,7 @@ def skip(directory: Path, receipts: Sequence[str], without: Collection[str] = ()
     """
     read_with_retries(directory, recover)[0].close()  # fail early: `RealDisk` would create a mistyped directory
     with closing(RealDisk(directory)) as disk:
+        check_is_whole(disk)
         found = recover(disk)
         entry = _entry_of(found, receipts)
         _check_receipts(found, entry, receipts, without)

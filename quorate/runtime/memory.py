@@ -8,6 +8,8 @@ from pathlib import Path
 from quorate.actors.address_book import Entry
 from quorate.raft.machines.session_table import SessionLimits
 
+from .ports import RenewalFailed, Source
+
 
 class MemoryFile:
     """A `SmallFile` in a dictionary."""
@@ -58,6 +60,13 @@ class MemoryFiles:
     def __init__(self) -> None:
         self.files: dict[str, str] = {}
         self._addresses: dict[str, Entry] = {}
+
+    async def receive_backup(self, offset: int, chunk: bytes) -> None:
+        raise OSError("this member has no directory")
+
+    def renew(self, incarnation: int, source: Source, address: str) -> None:
+        if source is not Source.NOTHING:
+            raise RenewalFailed("this member has no directory")
 
     def first_limits(self) -> SessionLimits:
         return SessionLimits()

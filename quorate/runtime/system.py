@@ -20,9 +20,12 @@ from quorate.actors.storage import address_file, first_limits
 from quorate.actors.storage.directory import DirectoryStorage
 from quorate.actors.storage.notes_file import NotesFile
 from quorate.actors.storage.ownership import check_may_begin, identity_of
+from quorate.actors.storage.policy import NEVER
 from quorate.actors.storage.real_disk import warn_unless_durable
 from quorate.actors.storage.small_file import DirectoryFile
+from quorate.actors.storage.worker import Worker
 from quorate.actors.supervision.runner import GeventRunner
+from quorate.raft.errors import RaftError
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import Configuration
@@ -34,8 +37,9 @@ from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.limits import Limits
 
 from . import crash_file
+from .errors import SettingsError
 from .machines import MachineFactory
-from .ports import Ports
+from .ports import Ports, RenewalFailed, Source
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -93,6 +97,35 @@ class DataDirectory:
             fsyncs=fsyncs,
         )
 
+    async def receive_backup(self, offset: int, chunk: bytes) -> None:
+        from quorate.actors.storage import renewal  # most members never need it
+
+        _in_thread(partial(renewal.receive, self._path, offset, chunk))
+
+    def renew(self, incarnation: int, source: Source, address: str) -> None:
+        from quorate.actors.storage import renewal
+
+        settings = self._settings
+
+        def build(folder: Path) -> None:
+            if source is Source.NOTHING:
+                return
+            identity = identity_of(self._path)
+            assert identity is not None, "it has the incarnation"
+            if identity.is_witness:
+                raise RenewalFailed(f"{identity.node} is a witness, which holds no state; use a full member")
+            if settings.sync is NEVER:
+                raise RenewalFailed("with sync=never, a member deletes its data at each start; use another policy")
+            restore = renewal.from_backup if source is Source.BACKUP else renewal.from_survivor
+            try:
+                restore(self._path, identity.node, address, _machine_factory(settings).make, folder)
+            except OSError as error:
+                raise RenewalFailed(f"{error.filename or self._path}: {error.strerror or error}") from error
+            except (RaftError, SettingsError) as error:
+                raise RenewalFailed(str(error)) from error
+
+        _in_thread(partial(renewal.renew, self._path, incarnation, build))
+
     def first_limits(self) -> SessionLimits:
         return first_limits.read(self._path) or LIMITS
 
@@ -116,8 +149,21 @@ class DataDirectory:
         return crash_file.write(self._path, dump)
 
 
+def _in_thread(work: Callable[[], None]) -> None:
+    """Wait for work while the loop runs. A task that is killed waits too: the directory is about to be released."""
+    worker = Worker()
+    try:
+        worker.wait_for(work)
+    finally:
+        worker.stop()
+
+
+def _machine_factory(settings: Settings) -> MachineFactory:
+    return MachineFactory(settings.machine, settings.machine_source, settings.machine_class)
+
+
 def _new_machine(settings: Settings) -> StateMachine:
-    return MachineFactory(settings.machine, settings.machine_source, settings.machine_class).make()
+    return _machine_factory(settings).make()
 
 
 def _connect(

@@ -125,6 +125,8 @@ def exit_on_read_error(directory: Path) -> Iterator[None]:
         raise  # the error is from stdout, not from the directory
     except OSError as error:
         end(UNUSABLE, f"{error.filename or directory}: {error.strerror or error}")
+    except StorageError as error:
+        end(UNUSABLE, f"{directory}: {error}")
 
 
 @contextmanager
