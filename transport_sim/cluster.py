@@ -23,7 +23,7 @@ from quorate.transport_sim.checks.conditions import Conditions
 from quorate.transport_sim.checks.coverage import Coverage
 from quorate.transport_sim.checks.invariants import Checker
 from quorate.transport_sim.checks.levels import Levels
-from quorate.transport_sim.checks.liveness import Liveness
+from quorate.transport_sim.checks.liveness import SAMPLES_PER_TIMEOUT, Liveness
 from quorate.transport_sim.checks.machine_conditions import check_machine
 from quorate.transport_sim.checks.removals import Removals
 from quorate.transport_sim.checks.session_model import SessionModel
@@ -60,7 +60,7 @@ class Cluster:
         loop: the event loop of the clients.
         leadership: tracks the leader for clients.
         faults: the number of faults so far, by kind.
-        checks: the checks of each cluster id. Unless `Setting.may_split`, those of id 0 check everything.
+        checks: the checks of each cluster id. Unless `Setting.has_several_clusters`, those of id 0 check everything.
         programs: the release installed on each host.
         situations: the rare situations reached so far.
         tenures: runs and checks the logic behind leader-only jobs.
@@ -104,7 +104,7 @@ class Cluster:
             config.election_timeout_ms,
             self.sessions,
             heritage,
-            ChainsOfClusters() if setting.may_split else None,
+            ChainsOfClusters() if setting.has_several_clusters else None,
             setting.may_bootstrap,
         )
         self.network = Network(self.scheduler, rng, setting.network_conditions, self._deliver, self.timeout_us // 4)
@@ -116,13 +116,14 @@ class Cluster:
         self.audit = Audit(
             lambda: self.scheduler.now_us, self.hosts, self.checker, config.election_timeout_ms, longest_pause_ms
         )
-        self.liveness = Liveness(Conditions(self.scheduler, self.network, self.hosts, self.timeout_us), self.situations)
+        self.liveness = self._new_liveness()
+        self._live_ids: set[int] = set()  # the clusters that had running members when `liveness` was created
         self.checks = ChecksByCluster(
             Checks(self.checker, self.levels, self._removals, self.tenures, self.audit),
             self.hosts,
             lambda: SessionModel(setting.limits, setting.application.machine()),
         )
-        if setting.may_split:
+        if setting.has_several_clusters:
             self._check_each_cluster()
         self.programs = InstalledReleases(config, setting.programs, setting.application.versions)
         self.world = World(
@@ -140,7 +141,7 @@ class Cluster:
             turn_ended=self._turn_ended,
             record=self._record_sent,
             role_changed=lambda host, role: self.role_changed(host, role),
-            hands_over=self.liveness.stability.observe,
+            hands_over=lambda host, event: self.liveness.stability.observe(host, event),
             broke=self.report_failure,
             storage_failed=lambda host: self.storage_failed(host),
             coverage=Coverage(self.hosts, self.situations, config.election_timeout_ms),
@@ -161,9 +162,22 @@ class Cluster:
         self.tenures = self.checks.router("tenures")
         self.audit = self.checks.router("audit")
 
-    def _may_be_split(self) -> bool:
-        """Whether hosts that may form several clusters have formed none yet, or more than one."""
-        return self.setting.may_split and len(self.checks.by_id.keys() - {0}) != 1
+    def _new_liveness(self) -> Liveness:
+        return Liveness(Conditions(self.scheduler, self.network, self.hosts, self.timeout_us), self.situations)
+
+    def _check_progress(self) -> None:
+        """Check progress, unless hosts that may form several clusters have none, or more than one."""
+        is_split = self.setting.may_split and len(self.checks.by_id.keys() - {0}) != 1
+        if self.setting.may_replace:
+            ids = {host.node.configuration.cluster for host in self.hosts if host.actor is not None} - {0}
+            if ids and ids != self._live_ids:
+                self._live_ids = ids
+                self.liveness = self._new_liveness()  # terms and indexes of two clusters do not compare
+            is_split = len(ids) > 1
+        if Exemption.SPLIT_CLUSTER.covers(is_split):
+            self.liveness.due_us = self.scheduler.now_us + self.timeout_us // SAMPLES_PER_TIMEOUT
+        else:
+            self.liveness.look()
 
     def _drift_ppm(self, id: str) -> int:
         drift_ppm = self.setting.drift_ppm
@@ -185,6 +199,13 @@ class Cluster:
             if host.actor is not None:
                 host.actor.kill()
                 host.abandon_work()
+
+    def checks_in_force(self) -> Checks:
+        """Return the checks of the leader's cluster, or without a leader those of the last cluster to begin."""
+        if not self.setting.has_several_clusters:
+            return self.checks.by_id[0]
+        leader = self.leader()
+        return [*self.checks.by_id.values()][-1] if leader is None else self.checks.of(leader)
 
     def leader(self) -> Host | None:
         """Return the running leader of the highest term, or None."""
@@ -285,8 +306,8 @@ class Cluster:
         finally:
             if self.trace is not None:
                 self.trace.turn_ended(host)
-        if self.scheduler.now_us >= self.liveness.due_us and not Exemption.SPLIT_CLUSTER.covers(self._may_be_split()):
-            self.liveness.look()
+        if self.scheduler.now_us >= self.liveness.due_us:
+            self._check_progress()
         node = host.node
         log = node.log
         leader = node.leading

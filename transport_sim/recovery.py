@@ -55,7 +55,7 @@ class Recovery:
         scheduler = self._cluster.scheduler
         deadline_us = scheduler.now_us + HEALING_TIMEOUTS * self._timeout_us
         if not scheduler.run_until(deadline_us, self._majority_has_leader):
-            self._cluster.checker.check_electable_member_exists()
+            self._cluster.checks_in_force().checker.check_electable_member_exists()
             raise InvariantError(
                 "E4", f"no leader within {HEALING_TIMEOUTS} election timeouts after all faults were healed"
             )
@@ -156,7 +156,7 @@ class Recovery:
         A new voter may have a long log to catch up on, so the wait lasts as long as there is progress.
         """
         cluster = self._cluster
-        scheduler, audit = cluster.scheduler, cluster.audit
+        scheduler, audit = cluster.scheduler, cluster.checks_in_force().audit
         latest_us = scheduler.now_us + MAX_RECOVERY_S * 1_000_000
         reached: list[tuple[int, ...]] = []
         while not scheduler.run_until(scheduler.now_us + ANSWER_TIMEOUTS * self._timeout_us, audit.owes_nothing):
@@ -263,7 +263,7 @@ class Recovery:
 
     def _converged(self) -> bool:
         first = self._cluster.leader()
-        checker = self._cluster.checker
+        checker = self._cluster.checks_in_force().checker
         if first is None or checker.memberships.newest.outgoing:
             return False
         last_index = first.node.log.last_index
@@ -276,9 +276,8 @@ class Recovery:
         )
 
     def _members(self) -> list[Host]:
-        return [
-            self._cluster.host(id) for id in self._cluster.checker.memberships.newest.members if id not in self._gone
-        ]
+        members = self._cluster.checks_in_force().checker.memberships.newest.members
+        return [self._cluster.host(id) for id in members if id not in self._gone]
 
 
 def _is_holder(host: Host) -> bool:

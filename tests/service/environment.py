@@ -42,6 +42,7 @@ class Plan:
         is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
         is_deployed: whether the service starts its members. Otherwise a workload does.
         may_split: whether the members may form several clusters, each of which is then checked by itself.
+        may_replace: whether an operator may replace the cluster with another, which is then checked by itself.
         drawn: by workload, what else its `prepare` has drawn.
     """
 
@@ -67,6 +68,7 @@ class Plan:
     is_gentle: bool = False
     is_deployed: bool = True
     may_split: bool = False
+    may_replace: bool = False
     drawn: dict[type, Any] = field(default_factory=dict)
 
     @property
@@ -137,4 +139,5 @@ class Environment:
             compare_ms=plan.compare_ms,
             may_bootstrap=True,
             may_split=plan.may_split,
+            may_replace=plan.may_replace,
         )

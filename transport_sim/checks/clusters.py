@@ -18,7 +18,7 @@ from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership
 
 from .audit import Audit
-from .committed import Chains
+from .committed import NOTHING, Chains, InheritedState
 from .invariants import Checker
 from .levels import Levels
 from .removals import Removals
@@ -50,18 +50,20 @@ class ChecksByCluster:
         if type(subject) is Write and subject.install is not None:
             configuration = subject.install.configuration
         if configuration.cluster not in self.by_id:
-            self.by_id[configuration.cluster] = self._branch(host.node.log.configurations.at(0), configuration.cluster)
+            self.add(host.node.log.configurations.at(0), configuration.cluster)
         return self.by_id[configuration.cluster]
 
     def router(self, part: str) -> Any:
         """Return a stand-in for one field of `Checks`, which passes each call about a host to that host's cluster."""
         return _Router(self, part)
 
-    def _branch(self, initial: Configuration, id: int) -> Checks:
+    def add(self, initial: Configuration, id: int, heritage: InheritedState = NOTHING) -> Checks:
+        """Begin to check another cluster."""
         first = self.by_id[0]
-        checker = first.checker.branch(initial, id, self._new_sessions())
+        checker = first.checker.branch(initial, id, self._new_sessions(), heritage)
         audit = first.audit.branch(checker)
-        return Checks(checker, Levels(self._hosts), Removals(checker), first.tenures.branch(checker), audit)
+        self.by_id[id] = Checks(checker, Levels(self._hosts), Removals(checker), first.tenures.branch(checker), audit)
+        return self.by_id[id]
 
 
 class _Router:
@@ -91,6 +93,15 @@ class ChainsOfClusters(Chains):
     def ends_with(self, chain: int, index: int, term: int) -> bool:
         cluster = self._clusters[chain]
         return not cluster or self._ends.get((cluster, index, term)) == chain
+
+    def inherit(self, chain: int, entry: Entry) -> int:
+        return chain  # no member has the entry in its log, and the chains of the old cluster stay its own
+
+    def snapshot(self, chain: int, index: int, term: int, cluster: int) -> int:
+        replaced = super().snapshot(chain, index, term, cluster)
+        self._clusters[replaced] = cluster
+        self._ends[cluster, index, term] = replaced
+        return replaced
 
     def add(self, chain: int, entry: Entry, owner: str) -> int:
         extended = self._id_of(chain, entry)

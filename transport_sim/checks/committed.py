@@ -18,6 +18,8 @@ from quorate.transport_sim.world.reference import sealed_fence
 
 from .session_model import SessionModel
 
+_SNAPSHOT = -1  # in place of an entry's kind
+
 
 @dataclass(frozen=True)
 class InheritedState:
@@ -68,9 +70,9 @@ class CommittedLog:
         self._stamp_ms = 0
         self._command_index = 0  # of the last command that is no step of a rollout
         for entry in heritage.entries:
-            self.add(entry, self.known.add(self.chains[-1], entry, "the first cluster"), 0)
+            self.add(entry, self.known.inherit(self.chains[-1], entry), 0)
         if heritage.start is not None:
-            self._skip_to(*heritage.start)
+            self._skip_to(*heritage.start, configuration.cluster)
         if heritage.skipped:
             sessions.skip_numbers(heritage.skipped, heritage.floor)
         if heritage.membership is not None:
@@ -101,10 +103,10 @@ class CommittedLog:
         if fence_index is not None and fence_index < self._command_index:
             raise InvariantError("T5", f"entry {self._command_index} has passed the fence at {fence_index}")
 
-    def _skip_to(self, index: int, term: int) -> None:
+    def _skip_to(self, index: int, term: int, cluster: int) -> None:
         """Skip ahead to the index of a snapshot that replaces the whole log so far."""
         left_out = index + 1 - len(self.chains)
-        self.chains += [self.known.snapshot(self.chains[-1], index, term)] * left_out
+        self.chains += [self.known.snapshot(self.chains[-1], index, term, cluster)] * left_out
         self.terms += [0] * left_out
         self.commands_at += [len(self.commands)] * left_out
 
@@ -141,23 +143,32 @@ class Chains:
             )
         return extended
 
-    def snapshot(self, chain: int, index: int, term: int) -> int:
+    def inherit(self, chain: int, entry: Entry) -> int:
+        """Like `add`, for an entry that the cluster has taken over from another."""
+        return self.add(chain, entry, "the first cluster")
+
+    def snapshot(self, chain: int, index: int, term: int, cluster: int) -> int:
         """Return the prefix id for a log that starts with a snapshot from another cluster."""
-        replaced = self._ids.setdefault((chain, term, -1, index, b""), len(self._ids) + 1)
+        replaced = self._ids.setdefault((chain, term, _SNAPSHOT, index, b"%d" % cluster), len(self._ids) + 1)
         self._at[index, term] = replaced
         return replaced
 
     def entries(self, chain: int) -> list[Entry]:
-        """Return the entries of the log prefix with this id, from index 1."""
+        """Return the entries of the log prefix with this id, except those that a `snapshot` stands for."""
         made = list(self._ids)  # chain n is item n - 1
         back = []
         while chain:
             back.append(made[chain - 1])
             chain = made[chain - 1][0]
-        return [
-            Entry(index, term, kind, data, stamp_ms)
-            for index, (_, term, kind, stamp_ms, data) in enumerate(reversed(back), start=1)
-        ]
+        entries = []
+        index = 0
+        for _, term, kind, stamp_or_index, data in reversed(back):
+            if kind == _SNAPSHOT:
+                index = stamp_or_index
+            else:
+                index += 1
+                entries.append(Entry(index, term, kind, data, stamp_or_index))
+        return entries
 
     def _id_of(self, chain: int, entry: Entry) -> int:
         ids = self._ids

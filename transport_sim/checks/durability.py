@@ -243,9 +243,7 @@ class Durability:
         when they sent it.
         """
         membership = self._states[host.id].memberships.newest
-        holders = [
-            id for id in self._states if self._holds(id, index) or self._held(id, index) or self._lost_power(id, index)
-        ]
+        holders = self.holders(index)
         full = [id for id in holders if id not in membership.witnesses]
         if not any(
             is_quorum(holders, voter_sets) and all(any(id in full for id in half) for half in voter_sets)
@@ -255,6 +253,12 @@ class Durability:
                 "S8", f"committed entry {index} is durable only on {holders}, which is not enough under {membership!r}"
             )
         self._check_leader_completeness(index)
+
+    def holders(self, index: int) -> list[str]:
+        """Return the members that have stored a committed entry, even if they have lost it since."""
+        return [
+            id for id in self._states if self._holds(id, index) or self._held(id, index) or self._lost_power(id, index)
+        ]
 
     def _holds(self, id: str, index: int) -> bool:
         chain = self._states[id].disk_chain

@@ -7,6 +7,7 @@ disks of all nodes together, and `statements.py` holds each node to its word.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Sequence
 
 from quorate.raft.entries import CONFIGURATION, Entry
@@ -29,7 +30,7 @@ from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 
-from .committed import NOTHING, Chains, CommittedLog, InheritedState
+from .committed import Chains, CommittedLog, InheritedState
 from .contacts import Contact
 from .durability import Durability, Election
 from .parts import (
@@ -95,9 +96,11 @@ class Checker:
         self._statements = Statements(self._log, self._leader_chains)
         self._contacts: dict[str, dict[int, Contact]] = {}  # by node and term, since the node started
 
-    def branch(self, configuration: Configuration, cluster: int, sessions: SessionModel) -> Checker:
+    def branch(
+        self, configuration: Configuration, cluster: int, sessions: SessionModel, heritage: InheritedState
+    ) -> Checker:
         """Return the checker of another cluster on the same hosts, see `clusters.py`."""
-        other = Checker(configuration, (), self._election_timeout_ms, sessions, NOTHING, self._chains, True)
+        other = Checker(configuration, (), self._election_timeout_ms, sessions, heritage, self._chains, True)
         other._hosts = self._hosts
         other._states = self._states
         other._contacts = self._contacts
@@ -118,6 +121,18 @@ class Checker:
 
     def entries_up_to(self, index: int) -> list[Entry]:
         return self._chains.entries(self.committed[index])
+
+    def history(self, index: int, host: Host | None = None) -> list[Entry]:
+        """Return the entries behind the state at an index of the committed log, or of a host's disk.
+
+        For a cluster that shares its hosts with others, whose chains leave out what it has inherited.
+        """
+        chain = self.committed if host is None else self._states[host.id].disk_chain
+        return [*self.inherited, *self._chains.entries(chain[index])]
+
+    def disks_with(self, position: int) -> list[str]:
+        """Return the hosts whose disks have, or had, the committed command at this position, which counts from 1."""
+        return self._durability.holders(bisect_left(self._commands_at, position))
 
     def commands_up_to(self, index: int) -> list[bytes]:
         return self._commands[: self._commands_at[index]]
@@ -417,6 +432,10 @@ class Checker:
     def disk_lost(self, host: Host) -> None:
         """Record that a node's disk was replaced, which erases its votes."""
         self._durability.lost(host, self._initial_membership(host))
+
+    def disk_restored(self, host: Host) -> None:
+        """Record that a node's new disk holds the snapshot from which this cluster starts."""
+        self._durability.began(host, None)
 
     def check_electable_member_exists(self) -> None:
         self._durability.check_electable_member_exists()

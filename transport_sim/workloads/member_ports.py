@@ -13,6 +13,7 @@ from pykka import ActorRef
 from quorate.actors.address_book import AddressBook
 from quorate.actors.ports import Observer
 from quorate.actors.runtime.loop import Loop
+from quorate.actors.storage.ownership import CHARTER
 from quorate.actors.supervision.node_view import NodeView
 from quorate.member.leadership import AnyLead, BaseJobs, Job, Lead, Lost, Task, TenureWatch
 from quorate.member.settings import settings_from
@@ -23,7 +24,7 @@ from quorate.raft.messages import Message
 from quorate.raft.ready import Restored
 from quorate.raft.storage.identity import Identity
 from quorate.runtime.memory import MemoryFile, MemoryFiles
-from quorate.runtime.ports import Peers, Ports
+from quorate.runtime.ports import Peers, Ports, Source
 from quorate.runtime.settings import Settings
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
@@ -38,6 +39,7 @@ from quorate.transport_zmq.wire.frame import Header, split
 from quorate.transport_zmq.wire.versions import version_at
 
 from .member_runner import SimRunner
+from .renewal import Renewals
 
 PAUSED_S = 0.02  # how often a paused process checks whether it may continue
 LOOKUP_S = 0.005
@@ -54,6 +56,7 @@ class SimMachines:
         peers: the connections of each host's latest member.
         addresses: the hosts that have an IP address, which another host may have had before.
         look_up: the name server, which takes the id of the host that asks.
+        renewals: takes backups, and starts clusters from them or from a survivor.
     """
 
     def __init__(self, cluster: Cluster, operator: Operator | None = None) -> None:
@@ -61,6 +64,7 @@ class SimMachines:
         self.peers: dict[str, SimPeers] = {}
         self.addresses: dict[str, str] = {}
         self.look_up: Callable[[str], list[str]] = lambda id: []
+        self.renewals = Renewals(cluster)
         self._operator = operator
         self._directories: dict[str, SimDirectory] = {}
         self._processes = 0
@@ -120,7 +124,7 @@ class SimMachines:
             clock=_Clock(host),
             wall=host.wall,
             random_bits=lambda bits: rng.between(0, (1 << bits) - 1),
-            directory=_OpenDirectory(self, host, loop),
+            directory=_OpenDirectory(self, host, loop, release),
             connect=lambda network, book, *_: SimPeers(self, host, full_loop, rng.fork(f" calls {host.starts}"), book),
             new_machine=partial(host.new_machine, release),
             new_store=attrgetter("side"),
@@ -188,12 +192,14 @@ class SimDirectory(MemoryFiles):
 
     Attributes:
         stored: None until a member has started from the disk.
+        backup: what it has received of a backup file.
     """
 
     def __init__(self, host: Host, limits: SessionLimits) -> None:
         super().__init__()
         self.incarnation = host.disk.incarnation
         self.stored: Identity | None = None
+        self.backup = b""
         self._host = host
         self._limits = limits
 
@@ -211,10 +217,11 @@ class SimDirectory(MemoryFiles):
 class _OpenDirectory:
     """A process's view of its host's `SimDirectory`, which may have been replaced between two of its launches."""
 
-    def __init__(self, machines: SimMachines, host: Host, loop: SimLoop) -> None:
+    def __init__(self, machines: SimMachines, host: Host, loop: SimLoop, release: type[Any] | None) -> None:
         self._machines = machines
         self._host = host
         self._loop = loop
+        self._release = release
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._machines.directory(self._host), name)
@@ -224,6 +231,30 @@ class _OpenDirectory:
 
     def disk(self, first: Configuration | None, is_witness: bool, fsyncs: object) -> _Disk:
         return _Disk(self._host, self._machines.directory(self._host), first, is_witness)
+
+    async def receive_backup(self, offset: int, chunk: bytes) -> None:
+        await self._loop.sleep(WRITE_S)
+        directory = self._machines.directory(self._host)
+        directory.backup = directory.backup[:offset].ljust(offset, b"\0") + chunk
+
+    def renew(self, incarnation: int, source: Source, address: str) -> None:
+        host = self._host
+        old = self._machines.directory(host)
+        if old.stored is None or old.incarnation != incarnation:
+            return
+        if host.actor is not None:
+            raise InvariantError("H10", f"{host.id} replaces the data of a member that still runs")
+        renewals = self._machines.renewals
+        identity = None
+        if source is Source.NOTHING:
+            host.lose_disk()
+        elif source is Source.SURVIVOR:
+            identity = renewals.recover(host, old.stored, address, self._release)
+        else:
+            identity = renewals.restore(host, old.backup, address, self._release)
+        new = self._machines.directory(host)
+        new.stored = identity
+        new.files |= {name: content for name, content in old.files.items() if name == CHARTER}
 
     def notes(self) -> SimNotes:
         return self._host.notes

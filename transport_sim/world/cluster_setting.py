@@ -48,6 +48,7 @@ class Setting:
         may_move: whether hosts may restart at another address.
         may_bootstrap: whether each member takes its initial configuration from its own settings.
         may_split: whether those may make the hosts form several clusters.
+        may_replace: whether an operator may replace the cluster with another on the same hosts.
     """
 
     ids: Sequence[str]
@@ -77,6 +78,12 @@ class Setting:
     boards: bool = False
     may_bootstrap: bool = False
     may_split: bool = False
+    may_replace: bool = False
+
+    @property
+    def has_several_clusters(self) -> bool:
+        """Whether each cluster id needs checks of its own."""
+        return self.may_split or self.may_replace
 
     @property
     def storage_option(self) -> str:
