@@ -234,7 +234,7 @@ class Forwarding(MemberConnections):
 
     def _has_client_address(self, member: str) -> bool:
         address = self._addresses.get(member)
-        if address is None:
+        if not address:  # this member's own is empty without a client port
             return False
         # A loopback address on another host would lead a client back to its own host.
         peer_address = self.transport.reached(member)
