@@ -194,6 +194,14 @@ class NodeActor(GeventActor, NodeView):
     def withdraw_snapshot_request(self, reply: Callable[[Exception | None, Any], None]) -> None:
         self._raft.shared.withdraw(reply)
 
+    def require_disks(self, count: int) -> None:
+        """Answer no command before this many voters have it, and refuse commands while fewer are present (M24)."""
+        self._raft.min_disks = count
+
+    def why_paused(self) -> str:
+        """Return why this node leads and yet refuses commands, or ""."""
+        return self._raft.why_paused(self._node.now)
+
     def skip_election_timeout(self) -> None:
         """Campaign as soon as the state is restored. This is for a sole voter, which has no leader to wait for."""
         self.signals.batch.add(self._campaign_if_restored)
@@ -226,6 +234,11 @@ class NodeActor(GeventActor, NodeView):
     def take_last_snapshot(self) -> bool:
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
         return isinstance(self._raft, TypedActor) and self._raft.take_last_snapshot()
+
+    def keep_saved(self, is_wanted: bool) -> None:
+        """Whether a typed machine's snapshot follows every command, so that a kill leaves nothing to replay."""
+        if isinstance(self._raft, TypedActor):
+            self._raft.keep_saved(is_wanted)
 
     def cancel_stop(self) -> None:
         """Take commands again after `take_last_snapshot`."""

@@ -12,6 +12,7 @@ from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
 from ..messages import Append
 from ..node import Node
+from ..quorum import majority
 from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
 from .machine_reads import RESTORING
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 NEVER_MS = 1 << 62
 MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; the clients of any more try again
+PAUSED = "writes are paused until {} replicas have a seat, and {} so far; start more replicas"
 _STUCK = "the feature level is too low to serve, and {} keeps it from rising, since {}; see its log"
 
 
@@ -35,9 +37,12 @@ class SharingActor(RaftActor):
 
     It holds proposals until the log has the minimum feature level (see `features.py`), and serves nothing but backups
     and removals while its cluster yields (contract M19).
+
+    Attributes:
+        min_disks: how many voters must have a command before it is answered, even if fewer are a majority (M24).
     """
 
-    __slots__ = ("_backlog", "shared")  # see `TypedActor`
+    __slots__ = ("_backlog", "_exposed", "min_disks", "shared")  # see `TypedActor`
     starts_slowly = False  # see `backlog.py`
 
     def __init__(self, lock, *args, **features) -> None:
@@ -46,6 +51,8 @@ class SharingActor(RaftActor):
         self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
         self._reads.add_backup = self.shared.add_backup
         self._lock = lock
+        self.min_disks = 1
+        self._exposed: "list[tuple[int, list[object]]]" = []  # applied runs whose answers wait for `min_disks`
         self._held: "list[Propose | ProposeAll]" = []  # for the minimum level, a switch of code or a slow start
 
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
@@ -53,6 +60,10 @@ class SharingActor(RaftActor):
             self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
+        elif self.min_disks > 1 and (pause := self.why_paused(now)):
+            # Clients of every version retry this kind of refusal.
+            refusal = TransferInProgress.received(pause, {"target": self.node.id})
+            proposal.settle(refusal, None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
             self._held.append(proposal)
         elif self.node.leading is None or (
@@ -86,6 +97,40 @@ class SharingActor(RaftActor):
                 proposal.settle(refusal, None, start, stop)
             start = stop
 
+    def why_paused(self, now: int) -> str:
+        """Return why this node leads and yet refuses commands, or ""."""
+        leader = self.node.leading
+        configuration = self.node.configuration
+        if leader is None or majority(len(configuration.voters)) >= self.min_disks:
+            return ""
+        followers = [leader.progress[id] for id in configuration.voters if id != self.node.id]
+        present = int(self.node.id in configuration.voters)
+        present += sum([now - each.heard_ms <= leader.grace_ms for each in followers])
+        if present >= self.min_disks:
+            return ""
+        return PAUSED.format(self.min_disks, "1 has" if present == 1 else f"{present} have")
+
+    def _settle(self, first: int, answers: "list[object]") -> None:
+        if self._exposed or (self.min_disks > 1 and self._is_exposed(first, len(answers))):
+            self._exposed.append((first, answers))
+        else:
+            super()._settle(first, answers)
+
+    def _is_exposed(self, first: int, count: int) -> bool:
+        """Whether these committed entries, which are on this node's disk, may be on fewer than `min_disks`."""
+        configurations = self.node.log.configurations.since(first)
+        if min([majority(len(each.voters)) for each in configurations]) >= self.min_disks:
+            return False
+        leader = self.node.leading
+        if leader is None:
+            return True
+        followers = [each for id, each in leader.progress.items() if any(one.votes(id) for one in configurations)]
+        return 1 + sum([each.match_index >= first + count - 1 for each in followers]) < self.min_disks
+
+    def _abandon_proposals(self, reason: str) -> None:
+        self._exposed = []
+        super()._abandon_proposals(reason)
+
     def _must_hold(self, now: int) -> bool:
         node = self.node
         return node.configuration.feature_level < node.features.minimum and node.leading is not None
@@ -102,6 +147,8 @@ class SharingActor(RaftActor):
         if self._held and self._now is not None and not self._must_hold(self._now):
             self._release(self._now)
         super().on_drained()
+        while self._exposed and not self._is_exposed(self._exposed[0][0], len(self._exposed[0][1])):
+            RaftActor._settle(self, *self._exposed.pop(0))
         if self._held and self.node.leading is None:
             self._release(self.node.now)
         if self.shared.waiting:
@@ -179,7 +226,8 @@ class SharingActor(RaftActor):
         """Apply the leading runs of puts at once, and return the other entries."""
         replies = self._machine.apply_puts(entries)
         if replies:
-            self._settle(entries[0].index, replies)
+            if self._proposals:
+                self._settle(entries[0].index, replies)
             self.node.applied(entries[len(replies) - 1].index)
         return entries[len(replies) :]
 
@@ -256,6 +304,11 @@ class TypedActor(SharingActor):
         """Take no more commands, and ask for a snapshot; return whether to wait, and call this again."""
         self._handlers[Append] = self.last_snapshot.on_append
         return self.last_snapshot.advance(self._clock.now_ms())
+
+    def keep_saved(self, is_wanted: bool) -> None:
+        """Whether to follow every command with a snapshot, since this member may be killed at any moment."""
+        self.idle_snapshots.set_urgent(is_wanted)
+        self._wake()
 
     def cancel_stop(self) -> None:
         """Keep running after `hand_over_code` or `take_last_snapshot`."""
