@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate.raft.events.observer import Refused
+from quorate.raft.membership import MAX_MEMBERS
 
 ADD_AGAIN = "remove the member, then add it again with an empty directory and --join"
 LOST = "if a majority has lost its disks, run `quorate recover` on the directory of a member that still has its data"
@@ -28,6 +29,31 @@ HELD_BACK = (
 )
 REMOVED = "it was removed from the cluster; add it again with `quorate member add`, or stop it"
 
+# For replicas.
+RECOVER = "if they are gone for good, run `quorate recover` with the replicas' variables"
+_AWAITS_COMMAND = "it waits for a command: "
+NEEDS_INIT = _AWAITS_COMMAND + (
+    "no replica at {} has a cluster. If the service is new, run `quorate init` once. If it had data, start the "
+    "replicas with their disks, or run `quorate restore FILE` with a backup"
+)
+CLUSTER_GONE = _AWAITS_COMMAND + (
+    "it has heard of a cluster, but no replica at {} has its data. Start the replicas with their disks, or run "
+    "`quorate restore FILE` with a backup, or `quorate init --start-over` to give the data up"
+)
+VOTERS_GONE = _AWAITS_COMMAND + (
+    f"no leader is known, and a majority of the voters is gone ({{}}). Start them with their disks; {RECOVER}"
+)
+NOT_LISTED_YET = "it waits for the name {} to list its address"
+_IS_ONE_OFF = "it serves calls, but gets no seat and is never ready, since "
+ONE_OFF = _IS_ONE_OFF + (
+    "the name {} does not list its address. Give a one-off process QUORATE_GUEST=1; for a replica, make the name list "
+    "those that are not ready yet"
+)
+TOO_MANY_REPLICAS = (
+    f"a cluster has at most {MAX_MEMBERS} members, those that a rollout adds included; run fewer replicas with more "
+    "workers each, or give the further ones QUORATE_GUEST=1 and leave them out of the DNS name"
+)
+
 _ADD_UNKNOWN = "add it with `quorate member add`, an empty directory and --join"
 _JOIN_AGAIN = "move the member's data directory aside, then start it at the same address with --join"
 # An embedded member adds itself, and its cluster may have no client port for the command line.
@@ -46,6 +72,16 @@ _FOR_AUTO = {
 }
 
 
+def awaits_command(why_not_ready: str) -> bool:
+    """Whether a replica waits for an operator's command, for which it has to keep running."""
+    return why_not_ready.startswith(_AWAITS_COMMAND)
+
+
+def is_one_off(why_not_ready: str) -> bool:
+    """Whether a process has caught up, and is not ready only because its service's name does not list it."""
+    return why_not_ready.startswith(_IS_ONE_OFF)
+
+
 def for_embedded(message: str) -> str:
     """Return a message with the remedies that suit an embedded member."""
     return _with_remedies(message, _FOR_EMBEDDED)
@@ -58,7 +94,9 @@ def for_auto(message: str) -> str:
 
 def for_discovery(message: str) -> str:
     """Return a message with the remedies that suit a member without a list of peers."""
-    return message.replace(AWAY, f"start them, or check their network and their logs; {LOST}")
+    return _with_remedies(
+        message, {AWAY: f"start them, or check their network and their logs; {RECOVER}", LOST: RECOVER}
+    )
 
 
 def _with_remedies(message: str, remedies: dict[str, str]) -> str:

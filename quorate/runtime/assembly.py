@@ -38,6 +38,7 @@ from .keys import MemberKeys
 from .member import MemberRuntime
 from .member_addresses import MemberAddresses, address_book
 from .membership import Membership
+from .membership.charter import carry_out_order
 from .membership.origin import Parts
 from .observers import Events, Records
 from .ports import Disk, Peers, Ports
@@ -110,6 +111,7 @@ class _Site:
 def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitStack) -> _Site:
     """Check the settings, and bind every socket. A start that fails here leaves no data in a new directory."""
     machine: StateMachine | None = ports.new_machine()
+    carry_out_order(ports.directory)
     beginning = Beginning.of(settings, ports.directory.identity())
     if beginning.is_witness:
         machine = None
@@ -195,7 +197,7 @@ def _build(
 
     parts = Parts(settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.keys.why_not_bootstrap)
     membership = Membership(parts, ports)
-    state = State(settings, site.network, peers, node, supervisor, addresses, membership.joining)
+    state = State(settings, site.network, peers, node, supervisor, addresses, membership)
 
     streams = Streams(clients.status)
     event_log = EventLog(
@@ -219,6 +221,7 @@ def _build(
         set_log_level=diagnostics.set_log_level,
         dump=diagnostics.dump,
         relay=forwarding.relay,
+        manage=membership.manage,
     )
     http = _serve_http(settings, site, state, streams, resources)
     if http is not None:

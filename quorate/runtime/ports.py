@@ -34,7 +34,7 @@ from quorate.transport_zmq.wire.calls import Part
 from quorate.transport_zmq.wire.frame import Header
 from quorate.transport_zmq.wire.reports import Report
 
-from .this_host import SystemResolver
+from .this_host import Lookup, SystemResolver
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.registry import Histogram
@@ -240,6 +240,9 @@ class Resolver(Protocol):
 
     async def look_up(self, name: str) -> list[str]:
         """Return a name's IP addresses; empty if the lookup fails."""
+
+    async def find(self, name: str) -> Lookup:
+        """Look the name of a service up."""
 
     def source_for(self, host: str) -> str:
         """Return the IP address from which this host reaches another; empty if there is no route."""

@@ -18,7 +18,7 @@ from quorate.transport_zmq.sockets.network import Network
 
 from .advice import LEVEL_TOO_LOW, MACHINE_HOLDS_LEVEL, REMOVED, on_refusal
 from .member_addresses import MemberAddresses
-from .membership.joining import Joining
+from .membership import Membership
 from .options import AUTO
 from .ports import Peers
 from .settings import Settings
@@ -41,7 +41,7 @@ class State:
         actor: NodeActor,
         supervisor: Supervisor,
         addresses: MemberAddresses,
-        joining: Joining,
+        membership: Membership,
     ) -> None:
         self.ending = ""
         self.security = network.security
@@ -51,7 +51,7 @@ class State:
         self._actor = actor
         self._supervisor = supervisor
         self._addresses = addresses
-        self._joining = joining
+        self._membership = membership
         self._began_s = time.monotonic()
         self._jobs: dict[str, list[dict[str, Any]]] = {}
         self._jobs_index = -1  # the applied index that `_jobs` describes
@@ -68,7 +68,7 @@ class State:
         if not self._supervisor.running:
             return "the node is down"
         is_removed = self._actor.is_removed and self._settings.join != AUTO
-        if reason := self._actor.yield_reason or ("" if is_removed else self._joining.problem):
+        if reason := self._actor.yield_reason or ("" if is_removed else self._membership.problem):
             return reason
         member = self._supervisor.status()
         if member.refused is not None:

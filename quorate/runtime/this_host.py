@@ -6,8 +6,10 @@ import os
 import socket
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from quorate.actors.runtime.default_loop import GEVENT
+from quorate.actors.runtime.native_threads import original
 from quorate.actors.storage.ownership import identity_of
 from quorate.raft.membership import MAX_ID_LENGTH
 from quorate.raft.storage.errors import StorageError
@@ -35,11 +37,46 @@ def all_interfaces() -> str:
     return "::" if socket.has_dualstack_ipv6() else "0.0.0.0"
 
 
+class Lookup(NamedTuple):
+    """What the name server says about the name of a service.
+
+    Attributes:
+        name: the name with the search domain in which it was found, which tells two namespaces apart.
+        problem: why there are no hosts, with the remedy; or "".
+    """
+
+    name: str
+    hosts: list[str]
+    problem: str = ""
+
+
+def find(name: str) -> Lookup:
+    """Look the name of a service up. This blocks."""
+    plain = name.lower().removesuffix(".")
+    try:
+        found = original("socket", "getaddrinfo")(name, None, type=socket.SOCK_STREAM, flags=socket.AI_CANONNAME)
+    except (OSError, UnicodeError) as error:  # UnicodeError: a malformed name, such as "db1..example"
+        if isinstance(error, OSError) and error.errno in (socket.EAI_AGAIN, socket.EAI_FAIL):
+            problem = f"the name server does not answer for {name}; check this host's DNS, since the name may be right"
+        else:
+            problem = (
+                f"the name server does not know {name}; check QUORATE_DISCOVER for a typo, and that the name lists "
+                "all replicas, including those that are not ready yet"
+            )
+        return Lookup(plain, [], problem)
+    canonical = found[0][3].lower().removesuffix(".") if found else ""
+    hosts = list(dict.fromkeys(str(each[4][0]) for each in found))
+    return Lookup(canonical if canonical.startswith(f"{plain}.") else plain, hosts)
+
+
 class SystemResolver:
     """The `Resolver` of a real process."""
 
     async def look_up(self, name: str) -> list[str]:
         return await GEVENT.in_thread(look_up, name)
+
+    async def find(self, name: str) -> Lookup:
+        return await GEVENT.in_thread(find, name)
 
     def source_for(self, host: str) -> str:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET

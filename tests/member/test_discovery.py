@@ -7,7 +7,9 @@ import pytest
 
 from quorate import InvalidConfig, Member, MemberNotReady
 from quorate.member.settings import settings_from
+from quorate.runtime.this_host import Lookup
 from quorate.transport_zmq.security.secret import generate
+from tests.member.members import bound, line_with
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
@@ -47,7 +49,7 @@ class Service:
 @pytest.fixture
 def service(tmp_path, monkeypatch):
     service = Service(tmp_path)
-    monkeypatch.setattr("quorate.runtime.this_host.look_up", lambda name: list(service.hosts.values()))
+    monkeypatch.setattr("quorate.runtime.this_host.find", lambda name: Lookup(name, list(service.hosts.values())))
     yield service
     service.stop(*service.members)
 
@@ -69,6 +71,20 @@ def test_state_outlives_every_replica_and_every_address(service):
     service.run(a=15)  # none of the addresses in its log is of use
 
     assert [member.get("orders") for member in service.members.values()] == 4 * [b"42"]
+
+
+def test_two_seats_get_a_warning_whose_remedy_works(service, logged):
+    for member in [service.start(name, number, replicas=2) for name, number in (("a", 2), ("b", 3))]:
+        member.wait_until_ready(PATIENCE_S)
+    service.members["a"].put("orders", "42")
+    assert "Set QUORATE_REPLICAS=3 on all replicas" in line_with(logged, "replicas is 2, which survives no failure")
+
+    service.stop("a", "b")
+    service.run(a=2, b=3, c=4)
+    bound(service.members["c"], "a", "b", "c")
+    service.stop("a")
+
+    assert service.members["c"].cas("orders", "42", "43", timeout=PATIENCE_S)
 
 
 def test_replica_with_another_secret_counts_as_silent(service):

@@ -26,6 +26,7 @@ from quorate.raft.storage.identity import Identity
 from quorate.runtime.memory import MemoryFile, MemoryFiles
 from quorate.runtime.ports import Peers, Ports, Source
 from quorate.runtime.settings import Settings
+from quorate.runtime.this_host import Lookup
 from quorate.transport_sim.cluster import Cluster
 from quorate.transport_sim.faults.operator import Operator
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -56,6 +57,7 @@ class SimMachines:
         peers: the connections of each host's latest member.
         addresses: the hosts that have an IP address, which another host may have had before.
         look_up: the name server, which takes the id of the host that asks.
+        qualify: returns a name with the search domain of the host that asks.
         renewals: takes backups, and starts clusters from them or from a survivor.
     """
 
@@ -64,6 +66,7 @@ class SimMachines:
         self.peers: dict[str, SimPeers] = {}
         self.addresses: dict[str, str] = {}
         self.look_up: Callable[[str], list[str]] = lambda id: []
+        self.qualify: Callable[[str, str], str] = lambda id, name: name
         self.renewals = Renewals(cluster)
         self._operator = operator
         self._directories: dict[str, SimDirectory] = {}
@@ -144,6 +147,9 @@ class _Resolver:
         hosts = self._machines.look_up(self._id)
         await self._loop.sleep(LOOKUP_S)
         return hosts
+
+    async def find(self, name: str) -> Lookup:
+        return Lookup(self._machines.qualify(self._id, name), await self.look_up(name))
 
     def source_for(self, host: str) -> str:
         return self._machines.addresses[self._id]

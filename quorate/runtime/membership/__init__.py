@@ -1,10 +1,13 @@
-"""What a member does about its cluster's membership without an operator (docs/adr/0005, 0028).
+"""What a member does about its cluster's membership without an operator (docs/adr/0005, 0028, 0030).
 
     discovery.py   finds the replicas behind a DNS name
     bootstrap.py   starts a new cluster
+    founding.py    is the command that orders one; `renewal.py` is the replica's side, and `charter.py` its record
     joining.py     joins and leaves a cluster
     seats.py       keeps the number of voters at `replicas`, as the leader
     attendance.py  is each member's part in that
+    admission.py   decides when a new replica is ready
+    outage.py      reports a lost majority
     absence.py     removes voters that have been replaced
     yielding.py    stops a cluster that was bootstrapped by accident
     census.py      exchanges the *reports* in which members describe their cluster and their own status
@@ -18,18 +21,25 @@ These modules use only the member's loop and ports, so the simulator runs them a
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from quorate.actors.storage.ownership import JOINING, ORIGIN
+from quorate.raft.quorum import majority
 from quorate.runtime.ports import Ports
 from quorate.transport_zmq.wire.frame import Header
-from quorate.transport_zmq.wire.reports import Report, Standing
+from quorate.transport_zmq.wire.reports import Details, Report, Standing
 
 from .absence import AbsentVoters
+from .admission import Admission, Turns
 from .attendance import Attendance
-from .census import Census
+from .census import Census, Heard
 from .discovery import Discovery
 from .joining import Joining
 from .origin import Origin, Parts
-from .seats import Seats
+from .outage import Outage
+from .renewal import Renewal
+from .seats import Intent, Seats
 from .yielding import Yielding
 
 
@@ -46,40 +56,114 @@ class Membership:
         settings = parts.settings
         self._parts = parts
         self.origin = Origin(parts, ports.directory.file(ORIGIN), lambda: ports.wall.wall_ms() / 1000)
-        self._census = Census(parts, self.origin, self._standing)
-        self._seats = Seats(parts, self._census)
-        self._attendance = Attendance(parts, self._census, self._seats)
-        discovery = settings.discover and Discovery(parts, self._census, settings.discover, ports.resolver)
-        self.joining = Joining(parts, self._census, self._attendance, discovery, ports.directory.file(JOINING))
-        self._yielding = Yielding(parts, self._census, self.origin)
+        census = self._census = Census(parts, self.origin, self._standing, self._details)
+        discovery = settings.discover and Discovery(parts, census, settings.discover, ports.resolver)
+        self._discovery = discovery
+        self._seats = Seats(parts, census)
+        self._attendance = Attendance(parts, census, self._seats)
+        self._turns = Turns(parts, census)
+        self._admission = Admission(parts, census, self._attendance, self._turns)
+        self._renewal = Renewal(parts, ports.directory, lambda: self._service, lambda: self._seats.is_stopping)
+        self.joining = Joining(
+            parts, census, self._attendance, self._admission, discovery, self._renewal, ports.directory.file(JOINING)
+        )
+        self._outage = Outage(parts, census)
+        self._yielding = Yielding(parts, census, self.origin)
         self._absent = AbsentVoters(parts, self.joining, self._seats)
         self.tasks = [self.joining.run, self._watch]
         if settings.absence_s:
             self.tasks.append(self._attend)
+        if settings.replicas:
+            parts.actor.require_disks(majority(settings.replicas))
+            self.tasks.append(self._renewal.run)
         if discovery is not None:
             self.tasks += [discovery.resolve, discovery.survey]
+
+    @property
+    def problem(self) -> str:
+        """Why the member is not ready, as far as its membership goes; or ""."""
+        outage = "" if self._parts.actor.hears_leader else self._outage.problem
+        return outage or self._attendance.why_paused() or self.joining.problem
+
+    @property
+    def must_restart(self) -> bool:
+        """Whether the node has stopped so that its data can be replaced. The member must then be assembled again."""
+        return self._renewal.must_restart
+
+    @property
+    def replaces(self) -> tuple[int, ...]:
+        """The ids of the clusters that this member's present one has replaced."""
+        return self._renewal.lineage.replaces
+
+    async def manage(self, request: Mapping[str, Any]) -> dict[str, Any]:
+        """Answer a request of `quorate init`, `recover` or `restore`."""
+        return await self._renewal.manage(request)
 
     def receive(self, header: Header, report: Report | None) -> None:
         """Handle a report, or the header of another frame that may be from another cluster."""
         if report is None:
             self._census.meet(header)
-        else:
-            self._census.receive(header, report)
+            return
+        self._census.receive(header, report)
+        if self._parts.settings.replicas:
+            self._note_replica(Heard(header, report, self._parts.loop.now_s()))
+        if header.cluster not in self.replaces and self._renewal.record.order is None:
             self._yielding.judge(header, report)
-            self._seats.look()
+        self._seats.look()
+
+    async def step_aside(self) -> bool:
+        """Pass this member's seat to a learner, if there is one; return whether it has none now. Writes continue."""
+        await self._attendance.hand_over(Intent.DRAINING)
+        return not self._parts.actor.configuration.votes(self._parts.settings.name)
 
     async def hand_over(self) -> None:
-        """Prepare to stop: pass on this member's seat, or its place in the queue for one."""
+        """Prepare to stop: pass on this member's seat, or its place in the queue for one. Writes may pause."""
         await self.joining.give_up()
-        await self._attendance.hand_over()
+        await self._attendance.hand_over(Intent.LEAVING)
+
+    def resume(self) -> None:
+        """Undo `step_aside` and `hand_over`, so that the member asks for a seat again."""
+        self._seats.intent = Intent.STAYING
+        self._parts.actor.cancel_stop()
+        self.joining.resume()
+        self._attendance.check_in()
+
+    def _note_replica(self, heard: Heard) -> None:
+        discovery = self._discovery
+        details = heard.report.details
+        if discovery is not None:
+            is_question = heard.report.is_question and heard.header.sender != self._parts.settings.name
+            if (is_question and details is None) or not discovery.is_ours(heard):
+                return
+            discovery.note(heard)
+        if heard.header.cluster:
+            self._renewal.meet(heard.header, details or Details())
+
+    @property
+    def _service(self) -> str:
+        return "" if self._discovery is None else self._discovery.name
+
+    def _details(self) -> Details:
+        lineage = self._renewal.lineage
+        return Details(self._service, lineage.charter, lineage.replaces)
 
     def _standing(self, receiver: str) -> Standing:
         standing = self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
-        return standing if self.joining.is_listed else standing | Standing.UNLISTED
+        if not self.joining.is_listed:
+            standing |= Standing.UNLISTED
+        if self._admission.wants_turn:
+            standing |= Standing.WANTS_TURN
+        if heard := self._census.latest.get(receiver):
+            if Standing.WANTS_TURN in heard.report.standing and self._turns.grant(receiver):
+                standing |= Standing.GIVES_TURN
+            if self._discovery is not None and self._discovery.lists(heard.header.address):
+                standing |= Standing.LISTS_RECEIVER
+        return standing
 
     async def _watch(self) -> None:
         while True:
-            self._yielding.look()
+            if self._renewal.record.order is None:
+                self._yielding.look()
             self._absent.look()
             await self.origin.save_or_wait(self._parts.settings.election_timeout_ms / 1000)
 
@@ -89,3 +173,5 @@ class Membership:
             if not self._parts.actor.actor_stopped.is_set():
                 self._attendance.look()
                 self._seats.look()
+                if self._parts.settings.replicas:
+                    self._outage.look(self.joining.peers)

@@ -15,7 +15,7 @@ from quorate.transport_zmq.wire.reports import Standing
 
 from .census import Census
 from .origin import Parts
-from .seats import Seats
+from .seats import Intent, Seats
 
 POLL_S = 0.02
 RECONNECT_S = 0.5  # for how long a stopping member waits for connections to a majority
@@ -42,14 +42,26 @@ class Attendance:
     def standing(self, receiver: str, *, may_take_seat: bool) -> Standing:
         """Return what this member's reports say about seats."""
         standing = Standing.KEEPS_SEATS if self._settings.replicas else Standing.NONE
-        if self._seats.is_stopping:
+        if self._seats.intent is Intent.LEAVING:
+            standing |= Standing.STOPPING | Standing.LEAVING
+        elif self._seats.intent is Intent.DRAINING:
             standing |= Standing.STOPPING
         elif may_take_seat and self._has_caught_up:
             standing |= Standing.WANTS_SEAT
         self._willing_s = min(self._willing_s, self._loop.now_s()) if Standing.WANTS_SEAT in standing else math.inf
         if self._seats.is_settled(receiver):
             standing |= Standing.SETTLED
+        if self._actor.why_paused():
+            standing |= Standing.PAUSED
         return standing
+
+    def why_paused(self) -> str:
+        """Return why the leader refuses writes (contract M24), or ""."""
+        leader = self._actor.leader
+        answer = self._census.answers.get(leader or "")
+        if answer is not None and Standing.PAUSED in answer.report.standing:
+            return f"writes are paused, since {leader} leads too few replicas; start more"
+        return self._actor.why_paused()
 
     @property
     def _has_caught_up(self) -> bool:
@@ -116,6 +128,12 @@ class Attendance:
                     absent.append(id)
         return absent
 
+    @property
+    def roll_s(self) -> float:
+        """The time of the oldest answer among those of the voters that are present."""
+        present = [id for id in self._actor.configuration.voters if id != self._name and self._is_present(id)]
+        return min((self._census.answers[id].at_s for id in present), default=self._loop.now_s())
+
     def _is_present(self, voter: str) -> bool:
         answer = self._census.answers.get(voter)
         if answer is None or answer.at_s < self._loop.now_s() - self._timeout_s:
@@ -124,12 +142,13 @@ class Attendance:
         knows_this_one = answer.configuration.has(self._name, self._actor.incarnation)  # so it would hand over
         return is_genuine and knows_this_one and Standing.STOPPING not in answer.report.standing
 
-    async def hand_over(self) -> None:
-        """Refuse any seat from now on, and wait until the leader has moved this member's seat to a learner.
+    async def hand_over(self, intent: Intent) -> None:
+        """Refuse any seat from now on, and wait until the leader has no more change to make for this member.
 
-        The wait also ends if no learner can take the seat, if no majority is reachable, or after `handover_timeout_s`.
+        The leader moves its seat to a learner, if there is one. For a member that is leaving, it may also shrink the
+        voters. The wait ends early if no majority is reachable, after `handover_timeout_s`, or with another intent.
         """
-        self._seats.is_stopping = True
+        self._seats.intent = intent
         if not self.has_seats:
             return
         actor = self._actor
@@ -139,6 +158,8 @@ class Attendance:
                 self._census.ask(member)  # any of them may lead next
         while self._may_be_needed and self.settled_s <= began_s and not self._seats.is_settled(self._name):
             now_s = self._loop.now_s()
+            if self._seats.intent is not intent:
+                return
             if self._reaches_majority:
                 reached_s = now_s
             if now_s > reached_s + RECONNECT_S:
@@ -158,9 +179,7 @@ class Attendance:
         configuration = actor.configuration
         if actor.actor_stopped.is_set() or actor.is_removed or self._name not in configuration.members:
             return False
-        _, committed = actor.committed
-        has_spares = bool(configuration.learners) or len(configuration.members) > self._settings.replicas
-        return self.has_seats and (has_spares or self._seats.is_forming or configuration != committed)
+        return self.has_seats and (len(configuration.members) > 1 or self._seats.expects_joiner)
 
     @property
     def _reaches_majority(self) -> bool:

@@ -1,21 +1,24 @@
 """A member that has found no cluster to join bootstraps one (contract M18, M23).
 
 With `join="auto"` the node starts without a configuration, so it neither campaigns nor helps to bootstrap. It gets one
-when all its peers have answered that they are empty, or when `discovery` chooses it to bootstrap alone.
+when all its peers have answered that they are empty, or when `quorate init` or `discovery` chooses it to bootstrap
+alone.
 """
 
 from __future__ import annotations
 
 from quorate.actors.log import logger
 from quorate.raft.membership import Configuration
+from quorate.runtime.advice import CLUSTER_GONE, NEEDS_INIT
 
 from .census import Census
 from .discovery import Discovery
 from .origin import Parts
 from .progress import Progress
+from .renewal import Renewal
 
 _BOOTSTRAP = "bootstrap"  # the step, as the file records it
-_FOUNDING = "it has bootstrapped the cluster, and waits for the other replicas to join"
+NOTICE_TIMEOUTS = 1  # after which a replica that has found no cluster says that it needs a command
 
 
 class Bootstrap:
@@ -23,15 +26,18 @@ class Bootstrap:
 
     Args:
         listed: the addresses of the other members in `peers`, except boards.
-
-    Attributes:
-        is_founding: whether it has bootstrapped alone, and still lacks voters.
     """
 
     def __init__(
-        self, parts: Parts, census: Census, discovery: Discovery | None, listed: dict[str, str], progress: Progress
+        self,
+        parts: Parts,
+        census: Census,
+        discovery: Discovery | None,
+        renewal: Renewal,
+        listed: dict[str, str],
+        progress: Progress,
     ) -> None:
-        self.is_founding = False
+        self._renewal = renewal
         self._parts = parts
         self._actor = parts.actor
         self._settings = parts.settings
@@ -42,7 +48,11 @@ class Bootstrap:
 
     async def attempt(self) -> None:
         """Give the node its initial configuration, unless a cluster may exist."""
-        if not self._settings.may_bootstrap:
+        record = self._renewal.record
+        is_commanded = record.pledge.charter or record.lineage.charter  # a command decides, even with "auto"
+        if self._discovery is not None and (is_commanded or not self._settings.may_bootstrap):
+            self._await_command(self._discovery)
+        elif not self._settings.may_bootstrap:
             self._progress.note_obstacle(
                 "it finds no cluster to join; to bootstrap a new, empty one, unset QUORATE_JOIN"
             )
@@ -58,24 +68,27 @@ class Bootstrap:
         elif obstacle := self._discovery.why_not_bootstrap() or self._parts.why_not_bootstrap():
             self._progress.note_obstacle(obstacle)
         else:
-            self._bootstrap_alone()
-
-    def check_founding(self) -> str:
-        """Update `is_founding`. While it is true, return why the member is not ready, and otherwise ""."""
-        _, committed = self._actor.committed
-        self.is_founding &= len(committed.voters) < self._settings.replicas
-        return _FOUNDING if self.is_founding else ""
+            self.bootstrap_alone("since all replicas that it finds are empty")
 
     def end_survey(self) -> None:
         """Stop asking who is at the addresses of silent peers."""
         if self._listed:
             self._census.survey(())
 
-    def _bootstrap_alone(self) -> None:
+    def _await_command(self, discovery: Discovery) -> None:
+        assert self._settings.discover is not None
+        if obstacle := discovery.why_not_eligible():
+            self._progress.note_obstacle(obstacle)
+            return
+        record = self._renewal.record
+        advice = CLUSTER_GONE if record.met or record.lineage.charter else NEEDS_INIT
+        self._progress.note_obstacle(advice.format(self._settings.discover.host), NOTICE_TIMEOUTS)
+
+    def bootstrap_alone(self, why: str) -> None:
+        """Make this member the only voter of a new cluster, which the others then join."""
         name = self._settings.name
-        logger.warning("{} bootstraps a new cluster, since all replicas that it finds are empty", name)
-        self.is_founding = True
-        self._progress.problem = _FOUNDING
+        logger.warning("{} bootstraps a new cluster, {}", name, why)
+        self._progress.problem = "it has bootstrapped the cluster, and waits for the other replicas to join"
         self._progress.begin_step()
         self._actor.bootstrap(Configuration((name,), addresses={name: self._parts.forwarding.transport.book.own}))
         self._actor.skip_election_timeout()

@@ -10,12 +10,13 @@ from typing import NamedTuple
 from quorate.actors.address_book import MAX_PEERS
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.wire.frame import Header
-from quorate.transport_zmq.wire.reports import Report, Standing
+from quorate.transport_zmq.wire.reports import Details, Report, Standing
 
 from .origin import Origin, Parts
 
 QUESTIONS_PER_TIMEOUT = 4  # to each member of another cluster, for as long as its frames arrive
 MAX_OPEN_QUESTIONS = 32 * MAX_PEERS
+READER_TIMEOUTS = 5  # for which a member counts as one that reads details; it may be rolled back
 
 
 class Heard(NamedTuple):
@@ -35,6 +36,7 @@ class Census:
 
     Args:
         standing: returns what this member tells another about seats.
+        details: returns which service and cluster it belongs to.
 
     Attributes:
         initial: the members with which this one would bootstrap a cluster; None if it would not.
@@ -45,12 +47,18 @@ class Census:
         holder: a peer that has shown a committed cluster id since this member started, or "".
     """
 
-    def __init__(self, parts: Parts, origin: Origin, standing: Callable[[str], Standing]) -> None:
+    def __init__(
+        self, parts: Parts, origin: Origin, standing: Callable[[str], Standing], details: Callable[[], Details]
+    ) -> None:
         settings = parts.settings
         self._actor = parts.actor
+        self._settings = settings
         self._name = settings.name
         self._origin = origin
         self._standing = standing
+        self._details = details
+        self._reader_s = READER_TIMEOUTS * settings.election_timeout_ms / 1000
+        self._readers: dict[str, float] = {}  # until when each peer gets details
         self._now_s = parts.loop.now_s
         self._transport = parts.forwarding.transport
         self._interval_s = settings.election_timeout_ms / 1000 / QUESTIONS_PER_TIMEOUT
@@ -89,7 +97,7 @@ class Census:
         sender = header.sender
         now_s = self._now_s()
         if not self._actor.cluster:
-            self.holder = sender
+            self.holder = self.holder if self._settings.discover else sender
             if len(self.seen_s) < MAX_PEERS:
                 self.seen_s.setdefault(sender, now_s)
         elif header.cluster != self._actor.cluster and header.address:
@@ -102,7 +110,9 @@ class Census:
     def receive(self, header: Header, report: Report) -> None:
         """Record a report, and answer it if it is a question."""
         sender = header.sender
-        if header.cluster:
+        is_reader = Standing.READS_DETAILS in report.standing
+        _put(self._readers, sender, self._now_s() + is_reader * self._reader_s, 2 * MAX_PEERS)
+        if header.cluster and not self._settings.discover:  # with a name, `Discovery` knows whose cluster it is
             self.holder = sender
         if header.cluster in (0, self._actor.cluster):
             _put(self.latest, sender, Heard(header, report, self._now_s()), MAX_PEERS)
@@ -132,7 +142,8 @@ class Census:
             age_ms=self._origin.known_ms,
             reason=actor.yield_reason,
             nonce=nonce,
-            standing=self._standing(member),
+            standing=self._standing(member) | Standing.READS_DETAILS,
+            details=self._details() if self._now_s() < self._readers.get(member, 0) else None,
         )
 
 

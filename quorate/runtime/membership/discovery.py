@@ -1,7 +1,10 @@
-"""Finds the other replicas behind one DNS name, and decides who bootstraps their cluster (contract M23).
+"""Finds the other replicas behind one DNS name (contract M23).
 
-The replica whose name sorts first bootstraps alone, and the others join it. So only one replica decides, and if the DNS
-records change halfway, nobody is left waiting for a vote.
+A stale record may point to a replica of another service that has the same secret, so each answer names its service.
+
+Empty replicas normally wait for `quorate init`; see `founding`. With an explicit `join="auto"`, the one whose name
+sorts first bootstraps alone, and the others join it. So only one replica decides, and if the DNS records change
+halfway, nobody is left waiting for a vote.
 
 Two replicas could see different lists, and each bootstrap a cluster. Two rules prevent that if the lists overlap. The
 first replica decides only on answers that are at most an election timeout old. And a replica agrees to a list only
@@ -12,9 +15,12 @@ again after the first decision, before it agrees to the second list.
 from __future__ import annotations
 
 from quorate.raft.membership import MAX_MEMBERS, Configuration
+from quorate.raft.quorum import majority
+from quorate.runtime.advice import TOO_MANY_REPLICAS
 from quorate.runtime.client_addresses import ANY_HOST
 from quorate.runtime.ports import Resolver
 from quorate.transport_zmq.sockets.address import Address
+from quorate.transport_zmq.wire.reports import Standing
 
 from .census import Census, Heard
 from .origin import Parts
@@ -25,7 +31,12 @@ IDLE_TIMEOUTS = 2  # between both, while it has one
 
 
 class Discovery:
-    """Keeps resolving the name, and asks its addresses who they are."""
+    """Keeps resolving the name, and asks its addresses who they are.
+
+    Attributes:
+        name: the service's name, as the name server has last qualified it.
+        is_listed: whether the name has listed this replica at any time since it started.
+    """
 
     def __init__(self, parts: Parts, census: Census, service: Address, resolver: Resolver) -> None:
         self._settings = parts.settings
@@ -36,6 +47,11 @@ class Discovery:
         self._service = service
         self._resolver = resolver
         self._timeout_s = parts.settings.election_timeout_ms / 1000
+        self.name = service.host.lower().removesuffix(".")
+        self.is_listed = False
+        self._problem = f"it is looking the name {service.host} up"  # why the last lookup has failed
+        self._has_joined = False  # whether a leader has reached it, which confirms its address
+        self._hosts: list[str] = []
         self._addresses: list[str] = []
         self._looked_up_s = 0.0  # when the lookup began that returned them
         self._names: tuple[str, ...] = ()  # of the empty replicas there, if nothing stands against a bootstrap
@@ -47,30 +63,81 @@ class Discovery:
         headers = [heard.header for heard in self._answers().values() if heard.configuration.cluster]
         return {each.sender: each.address for each in headers if each.sender != self._settings.name}
 
-    @property
-    def is_listed(self) -> bool:
-        """Whether the last lookup has returned this replica's own address."""
-        return self._transport.book.own in self._addresses
+    def lists(self, address: str) -> bool:
+        """Whether the last lookup has returned the host of an address."""
+        return address.rpartition(":")[0].strip("[]") in self._hosts
+
+    def is_ours(self, heard: Heard) -> bool:
+        """Whether a report is from a replica of this service.
+
+        Under another name it is so only during a deliberate change of the name, when both list the same replicas.
+        """
+        details = heard.report.details
+        cluster = heard.header.cluster
+        if (cluster and cluster == self._actor.cluster) or (details is not None and details.service == self.name):
+            return True
+        if details is not None and details.service and Standing.LISTS_RECEIVER not in heard.report.standing:
+            return False
+        if not heard.configuration.cluster:
+            return True
+        voters = heard.configuration.voters
+        found = {each.header.sender for each in self._recent().values() if each.header.cluster == cluster}
+        return len(found.intersection(voters)) >= majority(len(voters))
+
+    def note(self, heard: Heard) -> None:
+        """Take note of a report from a replica of this service."""
+        header = heard.header
+        if header.cluster:
+            self._census.holder = header.sender
+        is_own = (header.sender, header.incarnation) == (self._settings.name, self._actor.incarnation)
+        self.is_listed |= is_own or Standing.LISTS_RECEIVER in heard.report.standing
 
     async def resolve(self) -> None:
         """Look the name up until the member stops. A slow name server must not hold up `survey`."""
         while True:
             began_s = self._loop.now_s()
-            hosts = await self._resolver.look_up(self._service.host)
-            self._addresses = [str(Address(host, self._service.port)) for host in self._usable(hosts)]
-            self._looked_up_s = began_s
+            lookup = await self._resolver.find(self._service.host)
+            self._problem = lookup.problem
+            if not lookup.problem:  # otherwise the last addresses are the best guess
+                self.name = lookup.name if lookup.hosts else self.name
+                self._hosts = lookup.hosts
+                self._addresses = [str(Address(host, self._service.port)) for host in self._usable(lookup.hosts)]
+                self._looked_up_s = began_s
+                self.is_listed |= self.lists(self._transport.book.own)
             await self._pause(LOOKUP_TIMEOUTS)
 
     async def survey(self) -> None:
         """Keep asking the addresses who they are, until the member stops.
 
-        Once the replica is in a cluster, this finds members that have moved, and any second cluster.
+        Once the replica is in a cluster, this finds members that have moved, and any other cluster.
         """
+        actor = self._actor
         while True:
             self._propose()
-            known = self._actor.configuration.addresses.values() if self._actor.hears_leader else ()
+            known = []
+            if actor.hears_leader and self.is_listed:
+                members = actor.configuration.addresses
+                known = [address for id, address in members.items() if actor.silence_ms(id) < 1000 * self._timeout_s]
             self._census.survey(address for address in self._addresses if address not in known)
             await self._pause(SEARCH_TIMEOUTS)
+
+    def why_not_found(self) -> str:
+        """Return why the name gives this replica no address to ask, or ""."""
+        if self._problem or self._addresses:
+            return self._problem
+        return (
+            f"the name {self._service.host} has no address that this host can reach; check that it resolves to all "
+            "replicas, including those that are not ready yet"
+        )
+
+    def why_not_eligible(self) -> str:
+        """Return why `quorate init` would not find this replica, or ""."""
+        return self.why_not_found() or ("" if self.is_listed else self._unlisted)
+
+    @property
+    def _unlisted(self) -> str:
+        own = self._transport.book.own
+        return f"it waits for a cluster to join, as {self._service.host} does not list its own address {own}"
 
     def why_not_bootstrap(self) -> str:
         """Return what keeps this replica from bootstrapping a cluster now, or ""."""
@@ -89,6 +156,8 @@ class Discovery:
 
     def _propose(self) -> None:
         """Put the list of empty replicas into this one's reports, once it has held for long enough."""
+        if not self._settings.may_bootstrap:
+            return
         names = () if self._obstacle() else tuple(sorted({heard.header.sender for heard in self._answers().values()}))
         if names != self._names:
             self._names = names
@@ -102,12 +171,9 @@ class Discovery:
         answers = self._answers()
         replicas = {heard.header.sender for heard in answers.values()}
         wanted = self._settings.replicas
-        if not self._addresses:
-            return (
-                f"the name {name} has no address that this host can reach; check that it resolves to all replicas, "
-                "including those that are not ready yet"
-            )
-        silent = [address for address in self._addresses if address not in answers]
+        if problem := self.why_not_found():
+            return problem
+        silent = [address for address in self._addresses if address not in self._recent()]
         if silent:
             return (
                 f"it bootstraps a cluster only when all addresses of {name} answer, but {', '.join(silent)} did not; "
@@ -117,15 +183,18 @@ class Discovery:
         if holders or self._census.holder:
             return f"it waits to join the cluster of {self._census.holder or holders[0]}"
         if self._settings.name not in replicas:
-            return f"it waits for a cluster to join, as {name} does not list its own address {self._transport.book.own}"
+            return self._unlisted
         if len(replicas) < wanted:
             return f"it waits for {wanted} replicas to bootstrap a cluster, and {name} lists {len(replicas)}"
         if len(replicas) > MAX_MEMBERS:
-            return f"{name} lists {len(replicas)} replicas, and a cluster has at most {MAX_MEMBERS}"
+            return f"{name} lists {len(replicas)} replicas, and {TOO_MANY_REPLICAS}"
         return ""
 
     def _answers(self) -> dict[str, Heard]:
-        """Return the recent answers, by address."""
+        """Return the recent answers of this service's replicas, by address."""
+        return {address: heard for address, heard in self._recent().items() if self.is_ours(heard)}
+
+    def _recent(self) -> dict[str, Heard]:
         since_s = self._loop.now_s() - self._timeout_s
         surveyed = self._census.surveyed
         return {at: surveyed[at] for at in self._addresses if at in surveyed and surveyed[at].at_s >= since_s}
@@ -136,13 +205,17 @@ class Discovery:
         ipv6 = sorted(host for host in hosts if ":" in host)
         listen = self._settings.listen
         has_address = listen.host not in ANY_HOST
+        self._has_joined |= self._actor.hears_leader
         for family in (ipv6, ipv4) if has_address and ":" in listen.host else (ipv4, ipv6):
             source = next(filter(None, map(self._resolver.source_for, family)), "")
             if source:
+                # An answer may lack a family, so the address stays open to change until it has proven to work.
                 book = self._transport.book
-                book.advertise = book.advertise or str(listen if has_address else Address(source, listen.port))
+                if not (self._settings.advertise or (self._has_joined and book.advertise)):
+                    book.advertise = str(listen if has_address else Address(source, listen.port))
                 return family
         return []
 
     async def _pause(self, timeouts: float) -> None:
-        await self._loop.sleep(self._timeout_s * (IDLE_TIMEOUTS if self._actor.hears_leader else timeouts))
+        is_idle = self._actor.hears_leader and self.is_listed
+        await self._loop.sleep(self._timeout_s * (IDLE_TIMEOUTS if is_idle else timeouts))

@@ -27,18 +27,20 @@ from quorate.raft.errors import (
     QuorateError,
     TermNotCommitted,
 )
-from quorate.raft.membership import Configuration
-from quorate.runtime.advice import ADD_AGAIN, HELD_BACK
+from quorate.raft.membership import MAX_MEMBERS, Configuration
+from quorate.runtime.advice import ADD_AGAIN, HELD_BACK, TOO_MANY_REPLICAS
 from quorate.runtime.advice import REMOVED as WAS_REMOVED
 from quorate.runtime.options import AUTO
 from quorate.transport_zmq.sockets.address import is_board
 
+from .admission import Admission
 from .attendance import Attendance
 from .bootstrap import Bootstrap
 from .census import Census, Heard
 from .discovery import Discovery
 from .origin import Parts
 from .progress import RETRY_S, Progress
+from .renewal import Renewal
 
 ANSWER_S = 1.0  # the changes are idempotent, so asking again is harmless
 REFUSED_RETRY_S = 2.0
@@ -58,7 +60,14 @@ class Joining:
     """
 
     def __init__(
-        self, parts: Parts, census: Census, attendance: Attendance, discovery: Discovery | None, file: SmallFile
+        self,
+        parts: Parts,
+        census: Census,
+        attendance: Attendance,
+        admission: Admission,
+        discovery: Discovery | None,
+        renewal: Renewal,
+        file: SmallFile,
     ) -> None:
         settings = parts.settings
         self._parts = parts
@@ -68,11 +77,13 @@ class Joining:
         self._transport = parts.forwarding.transport
         self._census = census
         self._attendance = attendance
+        self._admission = admission
         self._discovery = discovery
+        self._renewal = renewal
         self._listed = {id: at for id, at in settings.peers.items() if id != settings.name and not is_board(at)}
         self._timeout_s = settings.election_timeout_ms / 1000
         self._progress = Progress(parts, file)
-        self._bootstrap = Bootstrap(parts, census, discovery, self._listed, self._progress)
+        self._bootstrap = Bootstrap(parts, census, discovery, renewal, self._listed, self._progress)
 
         self._step: str | None = None
         for step in (_ADD, _PROMOTE):
@@ -91,12 +102,14 @@ class Joining:
 
         # A daemon with --join waits for an operator to add it.
         adds_itself = settings.join is True and settings.is_embedded
-        if adds_itself and self._peers and not self._actor.configuration.members:
+        if adds_itself and self.peers and not self._actor.configuration.members:
             if self._step is None:
                 self._step = _ADD
             # Before the node runs: once it has stored entries meant for its predecessor, it no longer looks new.
             with suppress(OSError):  # `run` tries again, and reports the error
                 self._progress.record_now(self._step)
+        if self._step is None and settings.replicas and settings.name in self._actor.configuration.learners:
+            self._step = _PROMOTE  # to the platform it is a new replica, so it needs `Admission` too
         self._progress.problem = "" if self._step is None else "it is joining the cluster"
         self._actor.signals.role.add(self._note_membership)
 
@@ -123,6 +136,13 @@ class Joining:
         Starting a removed member makes it join again. A takeover is not a start, so the member stays out.
         """
         self._stays_out = self._progress.has_recorded(_STAY_OUT)
+        if self._step == _PROMOTE and not self._progress.has_recorded(_PROMOTE):
+            self._step = None  # the learner has been ready already
+            self._progress.problem = ""
+
+    def resume(self) -> None:
+        """Undo `give_up`."""
+        self._is_leaving = False
 
     async def give_up(self) -> None:
         """Stop joining. A learner that was held back leaves, or it would hold back every upgrade."""
@@ -148,7 +168,7 @@ class Joining:
             except OSError as error:
                 self._progress.problem = f"it cannot record its progress in joining the cluster: {error}"
                 self._progress.warn(self._progress.problem)
-            is_settled = (self._was_member and not self._bootstrap.is_founding) or self._settings.join != AUTO
+            is_settled = self._was_member or self._settings.join != AUTO
             await self._loop.sleep(self._timeout_s if is_settled else self._progress.retry_s)
 
     async def leave(self, deadline: Deadline) -> None:
@@ -194,7 +214,10 @@ class Joining:
         """Return whether this member has to ask a cluster to add it. If there is none, bootstrap one when it may."""
         actor = self._actor
         name = self._settings.name
-        self._progress.problem = self._bootstrap.check_founding()
+        self._progress.problem = ""
+        if self._renewal.must_bootstrap and not actor.configuration.members:
+            self._bootstrap.bootstrap_alone("as `quorate init` has asked")
+            return False
         if self._is_vindicated:
             part = LEARNER if name in actor.configuration.learners else VOTER
             self._role = Change(name, part, priority=actor.configuration.priority(name))
@@ -228,19 +251,21 @@ class Joining:
 
     def _find_clusters(self) -> list[Configuration]:
         """Ask the peers again, and return the configurations of existing clusters that are known so far."""
-        self._transport.introduce(self._peers)
-        for peer in self._peers:
+        self._transport.introduce(self.peers)
+        for peer in self.peers:
             self._census.ask(peer)
         known = [self._actor.configuration, *(answer.configuration for answer in self._peer_answers.values())]
-        return [each for each in known if each.cluster]
+        replaced = self._renewal.lineage.replaces  # their members have yet to give up their data
+        return [each for each in known if each.cluster and each.cluster not in replaced]
 
     @property
-    def _peers(self) -> dict[str, str]:
+    def peers(self) -> dict[str, str]:
+        """The addresses of the other members in `peers`, or else of the replicas that have a cluster."""
         return self._listed if self._discovery is None else self._discovery.peers
 
     @property
     def _peer_answers(self) -> dict[str, Heard]:
-        return {id: self._census.answers[id] for id in self._peers if id in self._census.answers}
+        return {id: self._census.answers[id] for id in self.peers if id in self._census.answers}
 
     def _note_membership(self) -> None:
         actor = self._actor
@@ -344,10 +369,10 @@ class Joining:
         while not self._is_added and not self._is_leaving:
             if self._settings.join == AUTO and not actor.configuration.cluster:
                 clusters = self._find_clusters()
-                have_all_answered = self._peers.keys() <= self._census.answers.keys()
+                have_all_answered = self.peers.keys() <= self._census.answers.keys()
                 if have_all_answered and not clusters:
                     return False
-            self._transport.introduce({target: "", **self._peers})
+            self._transport.introduce({target: "", **self.peers})
             if self._settings.replicas:
                 self._find_clusters()
                 self._census.ask(target)  # the question shows the leader who has this name and address now
@@ -391,7 +416,7 @@ class Joining:
         self._answers.clear()
         self._progress.problem = "it has been added to the cluster, and is catching up"
         while True:
-            await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._progress.retry_s)
+            await self._loop.sleep(REFUSED_RETRY_S if actor.is_removed else self._retry_s)
             if self._is_leaving:
                 return False
             if self._is_dropped() and (self._may_return or self._has_removed_itself):
@@ -406,6 +431,11 @@ class Joining:
             if has_role:
                 return True
 
+    @property
+    def _retry_s(self) -> float:
+        """Other newcomers wait while this one has the turn, so the pause does not grow then."""
+        return self._timeout_s / 8 if self._admission.wants_turn else self._progress.retry_s
+
     def _is_dropped(self) -> bool:
         """Whether it may have been removed again. A leader may forget a learner before any entry has reached it."""
         is_overdue = self._progress.waited_s > self._timeout_s
@@ -415,18 +445,11 @@ class Joining:
         return self._actor.is_removed
 
     def _has_place(self) -> bool:
-        """Whether a joining replica may report ready: it has a seat, or it needs none since all voters are present.
-
-        Once it is ready, the platform may stop another replica, so the cluster must be able to spare one.
-        """
-        absent = self._attendance.call_roll()
-        is_voter = self._settings.name in self._actor.configuration.voters
-        if absent and not is_voter:
-            self._progress.note_obstacle(
-                f"it is a learner, and waits for an answer from {', '.join(absent)}, or else for a seat"
-            )
-            return False
-        return self._attendance.is_placed
+        """Whether a joining replica may report ready."""
+        obstacle = self._admission.why_not_admitted(is_listed=self.is_listed)
+        if obstacle:
+            self._progress.note_obstacle(obstacle)
+        return not obstacle
 
     async def _claim_role(self, leader: str) -> bool:
         """Ask the leader for this member's role, and return whether it has it.
@@ -464,16 +487,23 @@ class Joining:
         self._answers[member] = "no answer" if isinstance(error, TimedOut) else str(error)
         answers = "; ".join(f"{id}: {answer}" for id, answer in sorted(self._answers.items()))
         self._progress.problem = f"it has not joined the cluster yet ({answers})"
-        if self._step == _ADD and not isinstance(error, ChangeRefused):
+        if self._step == _ADD and self._is_cluster_full:
+            self._progress.problem = f"it waits for a member to leave: {TOO_MANY_REPLICAS}"
+        elif self._step == _ADD and not isinstance(error, ChangeRefused):
             self._progress.problem += (
                 "; check that a majority of the members is running, that they and this member can reach each other, "
                 f"and that no member at another address is named {self._settings.name}"
             )
 
+    @property
+    def _is_cluster_full(self) -> bool:
+        known = [answer.configuration.members for answer in self._peer_answers.values()]
+        return any(len(members) == MAX_MEMBERS and self._settings.name not in members for members in known)
+
     async def _pause(self, error: Exception | None) -> None:
         """Pause after a request that has failed: for longer, and with a warning, if the leader objects to it."""
         if _is_refusal(error):
-            self._progress.warn(str(error))
+            self._progress.warn(self._progress.problem if self._is_cluster_full else str(error))
             await self._loop.sleep(REFUSED_RETRY_S)
         elif error is not None:
             await self._loop.sleep(self._progress.retry_s)

@@ -56,10 +56,10 @@ class Progress:
         """A pause that grows with the wait, which may last for days."""
         return max(RETRY_S, min(self.waited_s / 10, self._timeout_s / 2))
 
-    def note_obstacle(self, obstacle: str) -> None:
+    def note_obstacle(self, obstacle: str, grace_timeouts: float = GRACE_TIMEOUTS) -> None:
         """Show an obstacle in the readiness check at once, and in the log if it lasts."""
         self.problem = obstacle
-        if self.waited_s > GRACE_TIMEOUTS * self._timeout_s:
+        if self.waited_s > grace_timeouts * self._timeout_s:
             self.warn(obstacle)
 
     def warn(self, obstacle: str) -> None:

@@ -2,15 +2,20 @@
 
 Nothing here is replicated. Each change follows from the configuration and the members' latest reports, so any leader
 can make the next. A seat moves in two changes, and the learner is promoted first, so there are never too few voters.
+
+If a voter's stop would end the majority, all seats but one are given up instead (M24). The replica with that seat can
+then fill the others again by itself. It accepts no writes until it has, and the cluster waits for it if it stops too.
 """
 
 from __future__ import annotations
 
 import math
+from enum import Enum, auto
 
 from quorate.actors.log import logger
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.driver.requests import ChangeMembership
+from quorate.raft.quorum import majority
 from quorate.transport_zmq.wire.reports import Standing
 
 from .census import Census, Heard
@@ -18,17 +23,23 @@ from .origin import Parts
 
 MIN_VOTERS = 3  # with which a cluster can lose one
 PRESENT_TIMEOUTS = 2  # for how long a report or a heartbeat response shows that its sender is there
+EXIT_TIMEOUTS = 1 / 4  # after which a silent voter whose port is closed loses its seat to a learner
+SHRINK_TIMEOUTS = 1 / 8  # for which a shrink waits, since the replica that seems to stay may be about to stop too
+
+
+class Intent(Enum):
+    """What a member is about to do."""
+
+    STAYING = auto()
+    DRAINING = auto()  # its host is stopping, and may still have calls to serve
+    LEAVING = auto()  # it stops as soon as the cluster can do without it
 
 
 class Seats:
-    """Promotes, demotes and forgets members, while this one leads.
-
-    Attributes:
-        is_stopping: whether this member is about to stop.
-    """
+    """Promotes, demotes and forgets members, while this one leads."""
 
     def __init__(self, parts: Parts, census: Census) -> None:
-        self.is_stopping = False
+        self.intent = Intent.STAYING
         self._settings = parts.settings
         self._actor = parts.actor
         self._forwarding = parts.forwarding
@@ -37,6 +48,7 @@ class Seats:
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._led_s = math.inf  # since when this member leads
         self._asked_s: float | None = None  # when it asked for the change that is in flight
+        self._shrink_s = math.inf  # when the shrink that has become necessary is due
         self._failed = ""  # the last change that has failed
         self._queue: list[str] = []  # the learners, in the order in which they get seats
         self._actor.signals.role.add(self._follow_role)
@@ -47,6 +59,10 @@ class Seats:
             self._actor.withdraw_promotion()  # the node would wait for a dead learner for longer than a handover lasts
         if self._settings.replicas and self.may_change and (changes := self._plan()):
             self.change(changes)
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.intent is not Intent.STAYING
 
     @property
     def may_change(self) -> bool:
@@ -64,20 +80,31 @@ class Seats:
             return False
         if not self._settings.replicas:
             return True
-        if member in configuration.voters and self._is_stopping(member):
-            # A successor may still be catching up or, in a new cluster, joining.
-            return not (self.is_forming or any(map(self._is_eligible, configuration.learners)) or self._reseat())
-        return not self._reseat()
+        if self._reseat():
+            return False
+        if member not in configuration.voters or not self._is_stopping(member):
+            return True
+        if self.expects_joiner or any(map(self._is_eligible, configuration.learners)):
+            return False  # a successor is still joining, or catching up
+        if self._intent(member) is Intent.DRAINING:
+            return True
+        return self._is_majority([id for id in configuration.voters if self._is_staying(id)]) or not self._heir()
 
     @property
-    def is_forming(self) -> bool:
-        """Whether the cluster still has too few voters to lose one."""
-        return len(self._actor.configuration.voters) < MIN_VOTERS <= self._settings.replicas
+    def expects_joiner(self) -> bool:
+        """Whether a seat is vacant, and a replica that is no member yet has been heard."""
+        configuration = self._actor.configuration
+        if len(configuration.voters) >= self._settings.replicas:
+            return False
+        since_s = self._now_s() - self._timeout_s
+        recent = [heard for heard in self._census.latest.values() if heard.at_s >= since_s]
+        others = [heard for heard in recent if heard.header.sender not in configuration.members]
+        return any(not heard.report.standing & (Standing.STOPPING | Standing.UNLISTED) for heard in others)
 
     def candidates(self) -> list[str]:
         """Return the learners that ask for a seat, best first.
 
-        One-off processes should come last. They are recognized by being new, or not listed in `peers` or in DNS.
+        Those that are new, or not among their own `peers`, may be one-off processes, and come last.
         """
         learners = self._actor.configuration.learners
         self._queue = [id for id in dict.fromkeys([*self._queue, *learners]) if id in learners]
@@ -110,23 +137,41 @@ class Seats:
     # Which change
 
     def _plan(self) -> list[Change]:
-        return self._reseat() or self._forget()
+        return self._reseat() or self._shrink() or self._forget()
 
     def _reseat(self) -> list[Change]:
         """Return the next change of the voters, if any."""
         voters = self._actor.configuration.voters
         wanted = self._settings.replicas
-        going = [id for id in voters if self._is_stopping(id) or self._is_gone(id)]
+        going = [id for id in voters if self._is_stopping(id) or self._has_exited(id) or self._is_gone(id)]
         vacant = wanted - (len(voters) - len(going))
         # A voter that is gone goes first, as it only adds to the quorum; the leader goes last.
         ranked = sorted(voters, key=lambda id: (id not in going, id == self._settings.name, -self._silence_s(id)))
         if len(voters) > wanted:
             return [Change(id, LEARNER) for id in ranked[: len(voters) - wanted]]
-        if successors := self.candidates()[:vacant]:
-            return [Change(id, VOTER) for id in successors]
-        if self.is_forming and len(going) < len(voters):
-            return [Change(id, LEARNER) for id in going]  # the other of two voters could not go on alone
-        return []
+        return [Change(id, VOTER) for id in self.candidates()[:vacant]]
+
+    def _shrink(self) -> list[Change]:
+        """Return the change that leaves a single voter, if those that are leaving would end the majority."""
+        voters = self._actor.configuration.voters
+        leaving = [id for id in voters if self._intent(id) is Intent.LEAVING]
+        remaining = [id for id in voters if id not in leaving and self._is_reachable(id)]
+        heir = self._heir() if leaving and not self._is_majority(remaining) else ""
+        self._shrink_s = min(self._shrink_s, self._now_s() + SHRINK_TIMEOUTS * self._timeout_s) if heir else math.inf
+        if self._now_s() < self._shrink_s:
+            return []
+        return [Change(id, LEARNER) for id in voters if id != heir]
+
+    def _heir(self) -> str:
+        """Return the voter that should keep its seat in a shrink, or "" if none stays."""
+        name = self._settings.name
+        staying = [id for id in self._actor.configuration.voters if self._is_staying(id) and not self._is_stopping(id)]
+        # Release 0.4 would acknowledge writes on one disk.
+        able = [id for id in staying if id == name or self._said(id, Standing.READS_DETAILS)]
+        return min(able, key=lambda id: (self._actor.has_other_code(id), id != name), default="")
+
+    def _is_majority(self, voters: list[str]) -> bool:
+        return len(voters) >= majority(len(self._actor.configuration.voters))
 
     def _forget(self) -> list[Change]:
         """Return the next change that cleans up after members that are gone, if any.
@@ -153,8 +198,7 @@ class Seats:
 
     def _is_eligible(self, learner: str) -> bool:
         """Whether a learner may get a seat once it asks for one."""
-        # With `peers`, the listed members must keep the data (assumption 3). DNS may be late to list a replica.
-        if self._settings.replicas and self._settings.peers and self._is_unlisted(learner):
+        if self._settings.replicas and self._is_unlisted(learner):
             return False
         return self._silence_s(learner) < PRESENT_TIMEOUTS * self._timeout_s and not self._is_stopping(learner)
 
@@ -167,6 +211,34 @@ class Seats:
         notice = self._said(member, Standing.STOPPING)
         # Only a leader hears of every restart, so an earlier notice counts only while the port stays closed.
         return notice is not None and (notice.at_s >= self._led_s or not self._forwarding.is_connected(member))
+
+    def _intent(self, member: str) -> Intent | None:
+        """Return a member's intent, or None if its notice of a stop lacks the details."""
+        if member == self._settings.name:
+            return self.intent
+        if not self._is_stopping(member):
+            return Intent.STAYING
+        report = self._census.latest[member].report
+        if Standing.LEAVING in report.standing or Standing.READS_DETAILS not in report.standing:
+            return Intent.LEAVING
+        return None if report.details is None else Intent.DRAINING
+
+    def _is_reachable(self, member: str) -> bool:
+        return self._forwarding.is_connected(member) and self._silence_s(member) <= self._timeout_s
+
+    def _is_staying(self, voter: str) -> bool:
+        """Whether a voter is known to be there, and has to ask the leader before it leaves."""
+        if voter == self._settings.name:
+            return self.intent is not Intent.LEAVING
+        if self._said(voter, Standing.STOPPING) and self._intent(voter) is not Intent.DRAINING:
+            return False  # also after a notice to an earlier leader, which may have let it go
+        return self._is_reachable(voter) and self._actor.has_acknowledged(voter)
+
+    def _has_exited(self, voter: str) -> bool:
+        """Whether a voter seems to have been killed. Its seat must move before the platform kills the next."""
+        if self._settings.remove_absent_after_ms or self._forwarding.is_connected(voter):
+            return False
+        return self._silence_s(voter) >= EXIT_TIMEOUTS * self._timeout_s
 
     def _is_gone(self, member: str) -> bool:
         """Whether a member has been absent for too long, or has stopped, and no other process has taken it over."""

@@ -1,0 +1,252 @@
+"""A replica's side of `quorate init`, `recover` and `restore` (contract M23, M25). `founding` is the command's side.
+
+It also makes a replica give up its data when it meets the cluster that has replaced its own. That is the only way in
+which replicas pass to a new cluster, whether the command has reached them, or they return a week later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
+
+from quorate.actors.log import logger
+from quorate.actors.storage.ownership import CHARTER
+from quorate.runtime.ports import Directory, Source
+from quorate.transport_zmq.wire.frame import Header
+from quorate.transport_zmq.wire.reports import Details
+
+from .charter import Lineage, Order, Pledge, Record
+from .origin import Parts
+
+# The requests.
+DESCRIBE = "describe"
+PLEDGE = "pledge"
+UPLOAD = "upload"
+FOUND = "found"
+
+CHANGED = "it has changed since it was asked"
+ANSWER_S = 0.1  # for an answer to leave, before the member stops to renew its directory
+LOCK_S = 60.0
+
+
+class Description(NamedTuple):
+    """What a replica tells the command about itself.
+
+    Attributes:
+        service: the name that lists it; see `Details`.
+        clusters: the ids of the cluster whose data it has and of the one that it has heard of; 0 for none.
+        log: the term and the index of its last entry.
+        voters: the voter sets of its newest configuration, as incarnations.
+        silent_ms: for how long it has not been up to date; -1 if it has not been since it started.
+        is_live: whether it leads, or follows a leader.
+        is_automatic: whether it would bootstrap a cluster without a command.
+        is_busy: whether it is about to stop, or to renew its directory.
+        failure: why it could not start the cluster of its pledge, or "".
+    """
+
+    name: str
+    incarnation: int
+    service: str
+    seats: int
+    clusters: tuple[int, int]
+    lineage: Lineage
+    pledge: Pledge
+    log: tuple[int, int]
+    voters: tuple[tuple[int, ...], ...]
+    silent_ms: int
+    is_live: bool
+    is_automatic: bool
+    is_busy: bool
+    failure: str
+
+    @property
+    def has_data(self) -> bool:
+        return bool(self.voters)
+
+    @property
+    def known_ids(self) -> list[int]:
+        """The ids of all clusters that it knows to exist, and of their charters."""
+        ids = [*self.clusters, self.lineage.cluster, self.lineage.charter, *self.lineage.replaces]
+        return [id for id in dict.fromkeys(ids) if id]
+
+    @property
+    def version(self) -> list[int]:
+        """All that a command's decision rests on. A request names it, and is refused if it has changed."""
+        return [self.incarnation, self.has_data, self.is_live, *self.known_ids]
+
+    @classmethod
+    def decode(cls, answer: Mapping[str, Any]) -> Description:
+        fields = {name: answer[name] for name in cls._fields}
+        fields["clusters"] = tuple(fields["clusters"])
+        fields["log"] = tuple(fields["log"])
+        fields["voters"] = tuple(map(tuple, fields["voters"]))
+        fields["lineage"] = Lineage.decode(fields["lineage"])
+        fields["pledge"] = Pledge.decode(fields["pledge"])
+        return cls(**fields)
+
+
+class Renewal:
+    """Keeps one replica's `Record`, and acts on it.
+
+    Args:
+        service: returns the name that lists this replica, or "".
+        is_stopping: returns whether the replica is about to stop.
+
+    Attributes:
+        must_restart: whether it has stopped the node, so that the directory can be renewed.
+    """
+
+    def __init__(
+        self, parts: Parts, directory: Directory, service: Callable[[], str], is_stopping: Callable[[], bool]
+    ) -> None:
+        self.must_restart = False
+        self._parts = parts
+        self._loop = parts.loop
+        self._actor = parts.actor
+        self._settings = parts.settings
+        self._directory = directory
+        self._service = service
+        self._is_stopping = is_stopping
+        self._file = directory.file(CHARTER)
+        self._stored = Record.decode(self._file.read())
+        self.record = self._stored
+        self._lock = parts.loop.lock()  # held while the file is written
+        self._changed = parts.loop.event()
+
+    @property
+    def lineage(self) -> Lineage:
+        """The lineage of the cluster that this replica belongs to, or is about to."""
+        lineage = self.record.lineage
+        is_other = lineage.cluster and self._actor.cluster not in (0, lineage.cluster)
+        return Lineage() if is_other else lineage
+
+    @property
+    def must_bootstrap(self) -> bool:
+        """Whether a command has chosen this replica to start an empty cluster."""
+        lineage = self._stored.lineage
+        return bool(lineage.charter) and not lineage.cluster and self.record.order is None
+
+    async def run(self) -> None:
+        """Store each change of the record, and stop the node once the file has an order."""
+        while self._stored.order is None:
+            await self._loop.wait(self._changed, self._settings.election_timeout_ms / 1000)
+            self._changed.clear()
+            lineage = self.record.lineage
+            if lineage.charter and not lineage.cluster and self._actor.cluster:
+                self.record = self.record._replace(lineage=lineage._replace(cluster=self._actor.cluster))
+            try:
+                await self._store()
+            except OSError as error:
+                logger.warning("cannot record its cluster in the data directory, and will retry: {}", error)
+        await self._loop.sleep(ANSWER_S)
+        if not (self._is_stopping() or self._actor.actor_stopped.is_set()):  # or else its next start renews it
+            self.must_restart = True
+            self._actor.actor_ref.stop(block=False)
+
+    def meet(self, header: Header, details: Details) -> None:
+        """Take note of a member of this replica's service that has a cluster."""
+        actor = self._actor
+        record = self.record
+        if record.order is not None:
+            return
+        theirs = Lineage(header.cluster, details.charter, details.replaces)
+        own = actor.cluster or actor.configuration.cluster
+        has_state = bool(actor.configuration.members) or self.must_bootstrap
+        if has_state and own != theirs.cluster and {own, self.lineage.charter} & {*theirs.replaces}:
+            self._retire(header.sender, theirs)
+        elif own == theirs.cluster and theirs.charter:
+            self._update(record._replace(met=own, lineage=theirs))
+        elif own in (0, theirs.cluster) and theirs.cluster not in record.lineage.replaces:
+            self._update(record._replace(met=theirs.cluster))
+
+    def _retire(self, successor: str, lineage: Lineage) -> None:
+        name = self._settings.name
+        reason = f"a command has replaced its cluster by that of {successor}, which it joins"
+        logger.warning("{} sets its data aside: {}", name, reason)
+        self._actor.set_yield_reason(reason)
+        self._update(self.record._replace(order=Order(self._actor.incarnation, Source.NOTHING, "", lineage)))
+
+    # The command's requests
+
+    async def manage(self, request: Mapping[str, Any]) -> dict[str, Any]:
+        """Answer a request with this replica's `Description`, or with {"refused": why}."""
+        if not self._settings.replicas:
+            return {"refused": "it has no `replicas` setting, so stop it, and run the command on its data directory"}
+        try:
+            refusal = await self._handle(request)
+        except KeyError, TypeError, ValueError:
+            refusal = "it does not understand the request; run the command of the replicas' own release"
+        except OSError as error:
+            refusal = f"it cannot write to its data directory: {error}"
+        return {"refused": refusal} if refusal else self.describe()._asdict()
+
+    async def _handle(self, request: Mapping[str, Any]) -> str:
+        """Carry a request out, or return why not. Repeating one changes nothing."""
+        kind = request["kind"]
+        if kind == DESCRIBE:
+            return ""
+        record = self.record
+        description = self.describe()
+        pledge = Pledge.decode(request["pledge"])
+        allowed = (pledge.charter, request["previous"]) if kind == PLEDGE else (pledge.charter,)
+        if record.pledge.charter not in allowed or description.version != [*request["version"]] or description.is_busy:
+            return CHANGED
+        if kind == PLEDGE:
+            self._update(record._replace(pledge=pledge, failure=""))
+        elif kind == UPLOAD:
+            await self._directory.receive_backup(request["offset"], request["chunk"])
+        elif kind == FOUND and record.failure:
+            return ""
+        elif kind == FOUND:
+            self._found(Source(request["source"]), Lineage(0, pledge.charter, tuple(map(int, request["replaces"]))))
+        else:
+            raise ValueError(kind)
+        await self._store()
+        return ""
+
+    def _found(self, source: Source, lineage: Lineage) -> None:
+        if source is Source.NOTHING and not self._actor.configuration.members:
+            self._update(self.record._replace(lineage=lineage))
+        else:
+            order = Order(self._actor.incarnation, source, self._parts.forwarding.transport.book.own, lineage)
+            self._update(self.record._replace(order=order))
+
+    def describe(self) -> Description:
+        actor = self._actor
+        status = actor.status()
+        configuration = actor.configuration
+        bound = configuration.incarnations
+        staleness_ms = actor.staleness_ms()
+        return Description(
+            name=self._settings.name,
+            incarnation=actor.incarnation,
+            service=self._service(),
+            seats=self._settings.replicas,
+            clusters=(actor.cluster or configuration.cluster, self.record.met),
+            lineage=self.lineage,
+            pledge=self.record.pledge,
+            log=(actor.log.last_term, status.last_index),
+            voters=tuple(tuple(bound.get(id, 0) for id in each) for each in configuration.voter_sets if each),
+            silent_ms=-1 if staleness_ms is None else staleness_ms,
+            is_live=actor.hears_leader,
+            is_automatic=self._settings.may_bootstrap,
+            is_busy=self.record.order is not None or self._is_stopping(),
+            failure=self.record.failure,
+        )
+
+    def _update(self, record: Record) -> None:
+        if record != self.record:
+            self.record = record
+            self._changed.set()
+
+    async def _store(self) -> None:
+        """Return once the file has the record as it is now; or raise `OSError`."""
+        while not await self._loop.acquire(self._lock, LOCK_S):
+            pass
+        try:
+            record = self.record
+            if record != self._stored:
+                await self._file.write(record.encode())
+                self._stored = record
+        finally:
+            self._lock.release()
