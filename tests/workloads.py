@@ -12,7 +12,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
 from tests.lives.lives import Lives
-from tests.lives.platforms import Replicas
+from tests.lives.replicas import Replicas
 from tests.service.run import ServiceRun
 from tests.support.arguments import at_least
 from tests.workers.apps import Apps

@@ -8,7 +8,8 @@ from quorate.runtime.membership.attendance import Attendance
 from quorate.runtime.membership.discovery import Discovery
 from quorate.runtime.settings import ABSENCE_TIMEOUTS, HANDOVER_TIMEOUTS
 from quorate.transport_sim.world.rng import RandomSource
-from tests.lives.platforms import Platform, Replicas
+from tests.lives.platforms import Platform
+from tests.lives.replicas import Replicas
 from tests.service.service import Service, draw_plan
 from tests.support.seeds import first_find, reach_all
 from tests.workers.programs import Calls

@@ -127,6 +127,9 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
             holds = space.is_full and OVERHEAD_BYTES + len(request) == error.size_bytes > error.room_bytes
         case errors.TransferInProgress() if SWITCH_PENDING in str(error):
             holds = node.leading is not None
+        case errors.TransferInProgress() if paused := re.match(r"writes are paused until (\d+)", str(error)):
+            # The voters that a majority needs are too few disks (M24).
+            holds = node.leading is not None and len(members.voters) // 2 + 1 < int(paused[1])
         case errors.TransferInProgress():
             holds = node.transfer is not None and node.transfer.target == error.target
         case errors.TransferRefused() if request != node.id and members.may_lead(request) and node.transfer is None:

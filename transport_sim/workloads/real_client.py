@@ -19,6 +19,7 @@ from quorate.actors.client.requester import Requester
 from quorate.actors.client.session_client import SessionClient, Started
 from quorate.actors.errors import ClusterClosed, ResultNotKept, Unavailable
 from quorate.actors.runtime.loop import Loop, Stop
+from quorate.client.core import Era
 from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.driver.requests import Propose
@@ -79,6 +80,7 @@ class RealClient(Ledger):
         self.loop = _ClientLoop(cluster.scheduler)
         self.calls = AsyncKeyValueCalls(Dispatcher(cast(Any, self)), cast(Loop, self.loop))
         self.closed = False
+        self.era = Era()
         self.in_flight: dict[object, Callable[[], None]] = {}
         self._cluster = cluster
         self._rng = rng = cluster.rng.fork(f"{name} calls")

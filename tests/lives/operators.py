@@ -1,0 +1,97 @@
+"""An operator who does what the replicas say, and others who run commands that nobody needs."""
+
+import re
+from typing import NamedTuple
+
+from quorate.transport_sim.world.checker_state import InvariantError
+
+from .commands import INIT, RECOVER, RESTORE, START_OVER, Command, Mishaps
+
+STEADY_TIMEOUTS = 3  # for how long the advice must hold before it is binding
+MAX_CARELESS = 2  # attempts in a row
+
+_NAMED = re.compile(rf"quorate ({START_OVER}|{INIT}|{RECOVER}|{RESTORE})\b")
+
+
+class _Attempt(NamedTuple):
+    """A command that nothing hinders, and the platform's count of changes just after its start."""
+
+    command: Command
+    changes: int
+
+
+class Operator:
+    """Ends an outage with the command that all replicas name. Some attempts are hasty, or meet faults.
+
+    A careful attempt must succeed, and is the last one, unless the platform changes something meanwhile.
+
+    Attributes:
+        backup: the latest `Backup`, if any.
+    """
+
+    def __init__(self, platform, rng):
+        self.backup = None
+        self._platform = platform
+        self._service = platform.service
+        self._rng = rng
+        self._careless_left = self._draw_careless()
+        self._careful = None
+        self._advice = None
+        self._advised_s = 0.0
+
+    def look(self, *, is_quiet):
+        """Run a command if it is time for one. `is_quiet` says that no fault lasts, or is about to strike."""
+        platform = self._platform
+        service = self._service
+        if platform.commands.running:
+            return
+        if self._careful is not None and self._careful.changes == platform.changes:
+            command = self._careful.command
+            if command.error is not None:
+                raise InvariantError("M25", f"every replica has named {command}, which fails: {command.error}")
+            return
+        named = self._named()
+        if (named, platform.changes) != self._advice:
+            self._advice = named, platform.changes
+            self._advised_s = service.now_s()
+        if not named:
+            return
+        is_steady = service.now_s() > self._advised_s + STEADY_TIMEOUTS * service.timeout_s + 3 * platform.dns.lag_s
+        if self._careless_left:
+            self._careless_left -= 1
+            self.run_carelessly(self._rng.pick(named))
+        elif is_quiet and is_steady:
+            self._careless_left = self._draw_careless()
+            command = platform.command(self._rng.pick(named), self.backup)
+            self._careful = _Attempt(command, platform.changes)
+
+    def run_carelessly(self, words, after_s=0):
+        """Start a command once or twice, perhaps over a lossy network, and perhaps kill it halfway."""
+        if words == RESTORE and self.backup is None:
+            return
+        rng = self._rng
+        times = rng.pick((1, 1, 2))
+        self._service.seen["commands that run twice at once"] += times == 2
+        for _ in range(times):
+            mishaps = Mishaps(
+                delay_s=after_s + rng.pick((0, 0, 0.005, 0.05, 1)) * rng.unit(),
+                loss=rng.pick((0, 0, 0.1, 0.3)),
+                last_order=rng.between(1, 2 * len(self._platform.pods) + 2) if rng.happens(0.3) else None,
+            )
+            self._platform.command(words, self.backup, mishaps)
+
+    def _draw_careless(self):
+        return self._rng.pick((0, 1, 1, MAX_CARELESS))
+
+    def _named(self):
+        """Return the commands that every replica names, and that this operator can run."""
+        deployed = self._service.deployed
+        reasons = self._platform.unready(deployed)
+        if not deployed or len(reasons) < len(deployed):
+            return []
+        named = set.intersection(*({*_NAMED.findall(reason)} for reason in reasons.values()))
+        if self.backup is None:
+            named.discard(RESTORE)
+        if len(deployed) < self._platform.seats:
+            named &= {RECOVER}  # the others wait for enough replicas
+        return sorted(named)
