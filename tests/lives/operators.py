@@ -36,6 +36,7 @@ class Operator:
         self._rng = rng
         self._careless_left = self._draw_careless()
         self._careful = None
+        self._logs = {}  # by replica: the commands that it has named last
         self._advice = None
         self._advised_s = 0.0
 
@@ -44,6 +45,7 @@ class Operator:
         platform = self._platform
         service = self._service
         if platform.commands.running:
+            self._logs.clear()
             return
         if self._careful is not None and self._careful.changes == platform.changes:
             command = self._careful.command
@@ -84,12 +86,20 @@ class Operator:
         return self._rng.pick((0, 1, 1, MAX_CARELESS))
 
     def _named(self):
-        """Return the commands that every replica names, and that this operator can run."""
-        deployed = self._service.deployed
+        """Return the commands that every replica has named last, and that this operator can run.
+
+        Partial answers of the name server may interrupt a replica's advice, which then stays in its log.
+        """
+        service = self._service
+        deployed = service.deployed
         reasons = self._platform.unready(deployed)
-        if not deployed or len(reasons) < len(deployed):
+        runtimes = [site.runtime for site in service.deployed_sites]
+        if not deployed or len(reasons) < len(deployed) or any(not each or each.node.hears_leader for each in runtimes):
+            self._logs.clear()
             return []
-        named = set.intersection(*({*_NAMED.findall(reason)} for reason in reasons.values()))
+        for id, reason in reasons.items():
+            self._logs[id] = {*_NAMED.findall(reason)} or self._logs.get(id, set())
+        named = set.intersection(*(self._logs[id] for id in deployed))
         if self.backup is None:
             named.discard(RESTORE)
         if len(deployed) < self._platform.seats:

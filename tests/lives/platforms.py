@@ -203,9 +203,9 @@ class Platform(Workload):
             if node.configuration.cluster in self.accounts.clusters:
                 raise InvariantError("M23", f"{id}, a replica of another service, has joined the cluster")
             return
-        if not self.service.plan.may_replace and self.committed.cluster:
-            if node.configuration.members and not node.configuration.cluster:
-                raise InvariantError("M23", f"{id} bootstraps a second cluster")
+        is_bootstrapping = node.configuration.members and not node.configuration.cluster
+        if is_bootstrapping and self.committed.cluster and not self.service.plan.may_replace:
+            raise InvariantError("M23", f"{id} bootstraps a second cluster")
         committed = log.configurations.at(log.commit_index)
         if committed.cluster and committed.cluster not in self.accounts.clusters:
             holders = [each for each in self.pods if self.cluster_of(each) in self.accounts.clusters]
@@ -225,7 +225,8 @@ class Platform(Workload):
                 raise InvariantError("M22", f"{id} has a seat, although the name has never listed it")
 
     def before_change(self, host, changes):
-        self.service.log(f"{host.id} is asked for {changes}")
+        if host.node.leading is not None:
+            self.service.log(f"{host.id} is asked for {changes}")
         self.service.seen["addresses that a gone voter gives up"] += changes[0].address == ""
         self.service.seen["seats that are given"] += changes[0].part == VOTER
 

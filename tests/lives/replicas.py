@@ -286,7 +286,7 @@ class Replicas(Platform):
         service.seen["one-off processes"] += number
 
     def _run_staging(self):
-        """Run another service with the same secret, whose name at first lists an address of this one, or the reverse."""
+        """Run another service with the same secret, whose name lists an address of this one for a while."""
         service = self.service
         rng = self.rng
         seats = rng.pick((1, 3))
@@ -344,7 +344,7 @@ class Replicas(Platform):
         service.seen["replacements of all replicas at once"] += 1
 
     def _lose_majority(self):
-        """Lose most or all of the voters. Others survive, and some voters may return after the recovery, or during it."""
+        """Lose most or all of the voters. Some may return after the recovery, or during it."""
         service = self.service
         rng = self.rng
         if len(self.unused) < self.seats + 2:
