@@ -55,6 +55,8 @@ class DaemonCluster(RealTime, Cluster):
         self._keyring = _keyring(folder) if encrypted else None
         self._cluster = Daemons(folder, self._options)
         self._daemons = self._cluster.members
+        for daemon in self._daemons.values():
+            daemon.arguments += ["--join", "false"]  # the suite adds and removes members itself
         self._silenced = []
         self._clients = []
         self._client_of_all = None

@@ -1,4 +1,4 @@
-"""`--join auto`: daemons keep one command line for life."""
+"""`--join auto`, the default: daemons keep one command line for life."""
 
 import json
 
@@ -24,6 +24,7 @@ def shown(*flags, **environment):
 @pytest.mark.parametrize(
     ("flags", "variable", "in_file", "value", "source"),
     [
+        ("--peers n1=h:1", None, None, "auto", "default"),
         ("", None, None, "false", "default"),
         ("--join", None, None, "true", "flag --join"),
         ("--join", "auto", None, "true", "flag --join"),
@@ -55,7 +56,7 @@ def test_typo_names_the_values():
 
 
 def test_daemons_wait_for_all_peers_and_one_that_loses_its_disk_replaces_itself(tmp_path, closing):
-    spellings = {"n1": ("--join", "auto"), "n2": ("--join=auto",), "n3": ("--join", "AUTO")}
+    spellings = {"n1": ("--join", "auto"), "n2": ("--join=AUTO",), "n3": ()}
     daemons = closing(Daemons(tmp_path, lambda id: (*spellings[id], *FAST)))
     first, _, third = daemons.members.values()
     daemons.start("n1", "n2")
@@ -87,7 +88,8 @@ def test_clients_of_a_daemon_that_yields_get_the_remedy_and_it_works(tmp_path, c
         client.put("k", "real", timeout=T)
     origin_has("cluster", first.data)
     daemons.stop("n1")
-    daemons.start("n2", "n3")
+    for daemon in (second, third):
+        daemon.start(environment={"QUORATE_JOIN": "false"})
     daemons.ready("n2", "n3")
 
     daemons.start("n1")

@@ -135,7 +135,8 @@ def test_rejected_member_logs_the_reason_instead_of_a_missing_leader(tmp_path, c
     quick = ("--election-timeout-ms", "60", "--heartbeat-interval-ms", "20")
     first = f"n1=127.0.0.1:{ports[0]}"
     ready(closing(Daemon("n1", tmp_path, ports[:3], first, quick)).start())  # while it is empty, it would vote for n2
-    stranger = closing(Daemon("n2", tmp_path, ports[3:], f"{first},n2=127.0.0.1:{ports[3]}", quick)).start()
+    stranger = closing(Daemon("n2", tmp_path, ports[3:], f"{first},n2=127.0.0.1:{ports[3]}", quick))
+    stranger.start(options=["--no-join"])
     until(lambda: "refused by n1" in stranger.logged, lambda: stranger.logged)
     before = len(stranger.logged)
 

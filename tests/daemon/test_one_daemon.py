@@ -197,7 +197,7 @@ def test_systemd_is_notified_of_readiness_and_shutdown(tmp_path, closing):
 
 def test_data_directory_overrides_the_configured_members(tmp_path, closing):
     """Also before anybody was elected: the others found the cluster with the list that they were all given first."""
-    daemon = closing(trio(tmp_path)[0]).start()
+    daemon = closing(trio(tmp_path)[0]).start(options=["--no-join"])
     until(lambda: daemon.status)
     assert daemon.stop() == 0
 

@@ -29,7 +29,7 @@ VALUES = {
     "replicas": ("1", "3", "5"),
     "witnesses": ("a", "a,b", "c"),
     "witness": ("true", "yes", "1"),
-    "join": ("true", "auto", "1"),
+    "join": ("true", "false", "1"),
     "remove-absent-after-ms": ("60000", "70000", "80000"),
     "advertise": ("h:1", "h:2", "h:3"),
     "client-peers": ("a=h:1", "b=h:1", "c=h:1"),
@@ -91,6 +91,8 @@ def test_precedence_is_flag_then_environment_then_file_then_default(tmp_path, in
         file.write_text(f'{option.name} = "{of_file}"\n' if in_file else "", encoding="utf-8")
         flags = {"config": str(file)} | ({option.name: of_flag} if in_flag else {})
         environment = {variable: of_environment} if in_environment else {}
+        if option.name == "join":
+            flags["peers"] = "a=h:1"  # its default needs somebody to ask
 
         given = gather(flags, environment)[option.name]
 

@@ -1,4 +1,4 @@
-"""Daemons that were removed or lost their disks report the cause and a remedy, and the remedy works (M12, M13)."""
+"""With --no-join, daemons that were removed or lost their disks report a remedy, and it works (M12, M13)."""
 
 import shutil
 
@@ -22,7 +22,7 @@ def why_not(daemon):
 @pytest.fixture
 def serving(tmp_path, closing):
     """Three members that serve, at the newest feature level, and have stored something."""
-    daemons = trio(tmp_path, QUICK)
+    daemons = trio(tmp_path, (*QUICK, "--no-join"))
     for daemon in daemons:
         closing(daemon.start())
     for daemon in daemons:

@@ -36,6 +36,8 @@ def listed(cluster):
 
 @pytest.mark.contract("M12")
 def test_members_can_start_in_any_order_or_late_and_restart_together(cluster):
+    cluster.never_join()
+
     # One alone cannot found a cluster, and says so.
     cluster.start("n3")
     has_run(cluster.members["n3"], LONG_AFTER_S)
@@ -59,6 +61,7 @@ def test_members_can_start_in_any_order_or_late_and_restart_together(cluster):
 
 @pytest.mark.contract("M6", "M11")
 def test_cluster_survives_member_replacement_followed_by_address_changes(serving):
+    serving.never_join()
     serving.lose_disk("n2")
     serving.start("n2")
     serving.why_not("n2", DISK_LOST)
@@ -83,6 +86,7 @@ def test_cluster_survives_member_replacement_followed_by_address_changes(serving
 @pytest.mark.contract("M9", "M12")
 def test_two_members_that_lost_their_disks_do_not_bootstrap_an_empty_cluster(serving):
     # The third one runs, and has all the data.
+    serving.never_join()
     serving.lose_disk("n1", "n2")
     serving.start("n1", "n2")
     for id in ("n1", "n2"):

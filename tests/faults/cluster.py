@@ -58,8 +58,7 @@ class Member(Daemon):
         peers = ",".join(f"{bootstrapper}={lan.addresses[bootstrapper]}:{PORTS[0]}" for bootstrapper in INITIAL_MEMBERS)
         place = {"host": lan.addresses[id], "within": lan.within(id)}
         super().__init__(id, folder, PORTS, peers if id in INITIAL_MEMBERS else "", OPTIONS, **place)
-        if id not in INITIAL_MEMBERS:
-            self.arguments.append("--join")
+        self.arguments.append("--no-join" if id in INITIAL_MEMBERS else "--join")  # `churn` adds and removes members
         self.shall_run = False
         self.busy = BoundedSemaphore(1)
         self.disk = Disk(library, folder / f"{id}.disk", self.data)
@@ -111,6 +110,7 @@ class Member(Daemon):
         if "--peers" in self.arguments:
             at = self.arguments.index("--peers")
             self.arguments[at : at + 2] = ["--join"]
+            self.arguments.remove("--no-join")
 
     def _leaves(self):
         self.shall_run = False

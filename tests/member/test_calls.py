@@ -326,7 +326,7 @@ def test_cancelled_wait_for_a_change_leaves_the_watch_usable(tmp_path):
 
 def test_cancelled_write_is_not_sent_when_a_leader_appears(tmp_path):
     async def main():
-        first, second, _ = create(tmp_path, 3, Tally, AsyncMember)
+        first, second = create(tmp_path, 2, Tally, AsyncMember)
         async with first:
             write = asyncio.create_task(first.calls.add(1, timeout=2 * T))
             links = first._dispatcher.core.links

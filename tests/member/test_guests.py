@@ -255,7 +255,7 @@ def test_guest_says_why_a_member_turns_it_away(launch):
     launch("n1", peers)
 
     with Member(guest=True, peers=peers) as guest:
-        until(lambda: "member n1 is not ready: no leader is known" in guest.why_not_ready)
+        until(lambda: "member n1 is not ready: it bootstraps a cluster only when" in guest.why_not_ready)
 
 
 def test_lone_guest_in_dev_mode_runs_the_member(tmp_path):

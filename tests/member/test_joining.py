@@ -52,7 +52,7 @@ def test_fourth_member_joins_through_a_follower_and_a_restart_undoes_no_later_ch
 
 
 def test_member_that_lost_its_disk_is_told_what_to_do_and_that_works(tmp_path):
-    members = first, _, third = create(tmp_path, 3, Flags)
+    members = first, _, third = create(tmp_path, 3, Flags, join=False)
     with running(members):
         first.calls.set("dark", True, timeout=T)
         until(lambda: len(configuration_of(first).incarnations) == 3)
@@ -103,7 +103,8 @@ def test_name_of_a_running_member_is_not_taken_over(start, tmp_path):
 
     with newcomer(tmp_path / "twin", "n2", {"n1": peers_of(first)["n1"]}, wait_ready=False) as twin:
         until(lambda: "no member at another address is named n2" in twin.why_not_ready)
-        until(lambda: len(runtime_of(first).forwarding.transport.book._reports["n2"]) == 2)  # n1 has heard both
+        book = runtime_of(first).forwarding.transport.book
+        until(lambda: len(book._reports["n2"].keys() - {0}) == 2)  # n1 has heard both disks
         second.calls.set("dark", True, timeout=T)
 
     assert configuration_of(first).incarnations == before

@@ -104,7 +104,7 @@ def test_member_without_a_machine_has_the_store_and_the_recipes(start, monkeypat
 def test_start_without_a_majority_times_out_and_names_the_missing_members(tmp_path):
     member, *_ = create(tmp_path, 3, wait_ready=True, start_timeout=0.2)
 
-    with pytest.raises(MemberNotReady, match=r"no leader is known: n2 cannot be reached at 127.*addresses in peers"):
+    with pytest.raises(MemberNotReady, match=r"they are empty: n2 cannot be reached at 127.*, n3 cannot be reached"):
         member.start()
 
     with pytest.raises(MemberNotReady):  # the first attempt has released the port and the directory
@@ -112,13 +112,14 @@ def test_start_without_a_majority_times_out_and_names_the_missing_members(tmp_pa
 
 
 def test_ready_follows_the_majority(tmp_path):
-    first, second, _ = create(tmp_path, 3)
+    first, second, _ = create(tmp_path, 3, join=False)
     with first:
         assert not first.ready
         with second:
             until(lambda: first.ready)
             first.put("k", "v", timeout=T)
         until(lambda: "no leader is known" in (first.why_not_ready or ""))
+        until(lambda: "addresses in peers" in first.why_not_ready)
 
 
 @pytest.mark.contract("H1")

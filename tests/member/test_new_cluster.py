@@ -35,7 +35,7 @@ def peers():
 
 @pytest.mark.contract("T2")
 def test_call_from_before_the_first_election_fails_alone(tmp_path):
-    n1, n2, _ = create(tmp_path, 3, Tally)
+    n1, n2, _ = create(tmp_path, 3, Tally, join=False)
 
     with n1, n2:
         with pytest.raises(CommandFailed):
@@ -51,7 +51,7 @@ def test_late_member_with_another_class_stops_and_joins_with_the_right_one(tmp_p
         self.count = 0
 
     machine = tally_with(reset=reset)
-    members = create(tmp_path, 3, machine, peers=peers)
+    members = create(tmp_path, 3, machine, peers=peers, join=False)
     with running(members[:2]):
         members[0].calls.reset(timeout=T)
 

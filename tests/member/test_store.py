@@ -14,7 +14,7 @@ from tests.support.waiting import until
 
 @pytest.mark.contract("C12")
 def test_store_works_with_a_majority_of_a_new_cluster_and_then_at_every_member(tmp_path):
-    members = create(tmp_path, 3, Flags)
+    members = create(tmp_path, 3, Flags, join=False)
 
     with running(members[:2]):
         members[0].calls.set("dark", True, timeout=T)

@@ -25,7 +25,7 @@ def scaled_up(launch, **settings):
     alone.put("k", "real", timeout=T)
     origin_has("cluster", runtime_of(alone).settings.data_dir)
     alone.close()
-    new = [launch(name, peers, **settings) for name in ("n2", "n3")]
+    new = [launch(name, peers, join=False, **settings) for name in ("n2", "n3")]
     ready(*new).put("k", "accident", timeout=T)
     return peers, *new
 

@@ -54,6 +54,11 @@ class Daemons:
         for id in ids:
             self.members[id].arguments += ["--peers", self.peers]
 
+    def never_join(self):
+        """From their next start on, let the members bootstrap with a majority, and wait for an operator otherwise."""
+        for member in self.members.values():
+            member.arguments.append("--no-join")
+
     def lose_disk(self, *ids):
         for id in ids or IDS:
             self.members[id].close()
