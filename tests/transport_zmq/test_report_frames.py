@@ -4,12 +4,13 @@ import pytest
 
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.refusal import MALFORMED, Refusal
-from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Report, Standing, report_in
+from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Details, Report, Standing, report_in
 
 pytestmark = pytest.mark.contract("M18", "M19")
 
 CONFIGURATION = Configuration(("n1",), incarnations={"n1": 9}, cluster=7)
 NUMBERS = bytes(17)  # flags, nonce and age
+NO_DETAILS = NUMBERS + bytes(2 + 10)  # and the lengths of the reason and the details, but for the last two
 
 
 @pytest.mark.parametrize(
@@ -27,6 +28,11 @@ NUMBERS = bytes(17)  # flags, nonce and age
             "02 0000000000000000 0000000000000102 0002 c3a9",
             CONFIGURATION.encode(),
         ),
+        (
+            Report(CONFIGURATION, standing=Standing.READS_DETAILS | Standing.LEAVING, details=Details("web", 3, (4,))),
+            "80 0000000000000000 0000000000000000 0000 00 01 0000000000000003 01 0003 0000000000000004 776562",
+            CONFIGURATION.encode(),
+        ),
     ],
 )
 def test_format_is_stable(report, head, rest):
@@ -37,7 +43,7 @@ def test_format_is_stable(report, head, rest):
 
 
 def test_unknown_flags_are_ignored():
-    assert report_in(memoryview(b"\x80" + bytes(18))) == Report(None)
+    assert report_in(memoryview(bytes(20) + b"\x80" + bytes(11))) == Report(None, details=Details())
 
 
 @pytest.mark.parametrize(
@@ -50,6 +56,9 @@ def test_unknown_flags_are_ignored():
         pytest.param(NUMBERS + b"\0\4\x1b[2J", id="control characters"),
         pytest.param(Report(CONFIGURATION).encode()[:-1], id="short configuration"),
         pytest.param(NUMBERS + b"\0\0" + 40 * b"\xff", id="no configuration"),
+        pytest.param(NO_DETAILS, id="short details"),
+        pytest.param(NO_DETAILS + b"\1\0\0", id="short list of replaced clusters"),
+        pytest.param(NO_DETAILS + b"\0\0\4\x1b[2J", id="control characters in the service"),
     ],
 )
 def test_malformed_body_is_refused(body):
