@@ -70,6 +70,13 @@ _FOR_AUTO = {
     _ADD_UNKNOWN: "it joins by itself",
     REMOVED: "it was removed from the cluster; stop it or, to have it join again, restart it",
 }
+_FOR_DISCOVERY = {
+    AWAY: f"start them, or check their network and their logs; {RECOVER}",
+    LOST: RECOVER,
+    # With an explicit auto, replicas would bootstrap an empty cluster.
+    " with QUORATE_JOIN=auto and peers that include its members": " again",
+    " with QUORATE_JOIN=auto": " again",
+}
 
 
 def awaits_command(why_not_ready: str) -> bool:
@@ -94,9 +101,7 @@ def for_auto(message: str) -> str:
 
 def for_discovery(message: str) -> str:
     """Return a message with the remedies that suit a member without a list of peers."""
-    return _with_remedies(
-        message, {AWAY: f"start them, or check their network and their logs; {RECOVER}", LOST: RECOVER}
-    )
+    return _with_remedies(message, _FOR_DISCOVERY)
 
 
 def _with_remedies(message: str, remedies: dict[str, str]) -> str:

@@ -5,9 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate import InvalidConfig, Member, MemberNotReady
+from quorate import InvalidConfig, Member, MemberNotReady, Unavailable
 from quorate.member.settings import settings_from
-from quorate.runtime.this_host import Lookup
+from quorate.runtime.this_host import Lookup, find
 from quorate.transport_zmq.security.secret import generate
 from tests.member.members import bound, line_with
 from tests.support.daemons import free_ports
@@ -28,11 +28,13 @@ class Service:
         self._folder = folder
         (self.port,) = free_ports(1)
 
-    def start(self, name, number, **settings):
-        self.hosts[name] = f"127.0.0.{number}"
+    def start(self, name, number, is_listed=True, **settings):
+        host = f"127.0.0.{number}"
+        if is_listed:
+            self.hosts[name] = host
         shared = {"discover": f"web:{self.port}", "replicas": 3, "secret": self.secret, "election_timeout_ms": 1000}
-        own = {"name": name, "listen": f"{self.hosts[name]}:{self.port}", "data_dir": self._folder / name}
-        member = self.members[name] = Member(wait_ready=False, join="auto", **shared | own | settings)
+        own = {"name": name, "listen": f"{host}:{self.port}", "data_dir": self._folder / name}
+        member = self.members[name] = Member(**{"wait_ready": False, "join": "auto"} | shared | own | settings)
         member.start()
         return member
 
@@ -71,6 +73,89 @@ def test_state_outlives_every_replica_and_every_address(service):
     service.run(a=15)  # none of the addresses in its log is of use
 
     assert [member.get("orders") for member in service.members.values()] == 4 * [b"42"]
+
+
+@pytest.mark.contract("M24")
+def test_writes_pause_on_one_replica_and_resume_with_the_next(service):
+    service.run(a=2, b=3, c=4)
+    last = service.members["a"]
+    last.put("orders", "42")
+
+    service.stop("b", "c")
+
+    wait_for_reason(last, "writes are paused until 2 replicas have a seat")
+    with pytest.raises(Unavailable, match="start more replicas"):
+        last.put("orders", "43", timeout=0.5)
+    service.run(d=5)
+    assert service.members["d"].cas("orders", "42", "44", timeout=PATIENCE_S)
+
+
+def test_start_outlasts_its_timeout_while_the_replica_waits_for_init(service, logged):
+    settings = {"join": None, "wait_ready": True, "start_timeout": 2, "election_timeout_ms": 500}
+    with ThreadPoolExecutor(1) as pool:
+        starting = pool.submit(service.start, "a", 2, **settings)
+        assert "run `quorate init` once" in line_with(logged, "it waits for a command")
+
+        with pytest.raises(TimeoutError):
+            starting.result(3)
+
+        service.stop("a")
+
+
+def test_process_that_the_name_does_not_list_serves_calls_without_a_seat(service):
+    service.start("a", 2, replicas=1, election_timeout_ms=500).wait_until_ready(PATIENCE_S)
+
+    shell = service.start("shell", 3, is_listed=False, replicas=1, wait_ready=True, election_timeout_ms=500)
+
+    shell.put("orders", "42")
+    assert "Give a one-off process QUORATE_GUEST=1" in shell.why_not_ready
+    service.stop("a")
+    wait_for_reason(shell, "run `quorate recover`")
+
+
+def test_name_changes_while_both_names_list_all_replicas(service):
+    service.start("a", 2, replicas=1).wait_until_ready(PATIENCE_S)
+    service.members["a"].put("orders", "42")
+
+    service.start("b", 3, replicas=1, discover=f"shop:{service.port}").wait_until_ready(PATIENCE_S)
+    service.stop("a")
+
+    assert service.members["b"].cas("orders", "42", "43", timeout=PATIENCE_S)
+
+
+def test_replica_beyond_the_limit_says_what_to_do(service, monkeypatch):
+    for module in ("quorate.raft.membership", "quorate.runtime.membership.joining"):
+        monkeypatch.setattr(f"{module}.MAX_MEMBERS", 2)
+    service.start("a", 2, replicas=1).wait_until_ready(PATIENCE_S)
+    service.start("b", 3, replicas=1).wait_until_ready(PATIENCE_S)
+
+    last = service.start("c", 4, replicas=1)
+
+    wait_for_reason(last, "it waits for a member to leave: a cluster has at most 64 members")
+    service.stop("b")
+    last.wait_until_ready(PATIENCE_S)
+
+
+@pytest.mark.parametrize(
+    ("code", "remedy"), [(socket.EAI_AGAIN, "check this host's DNS"), (socket.EAI_NONAME, "for a typo")]
+)
+def test_dead_name_server_is_told_from_a_wrong_name(monkeypatch, code, remedy):
+    def fail(*_, **__):
+        raise socket.gaierror(code, "failed")
+
+    monkeypatch.setattr(socket, "getaddrinfo", fail)
+
+    assert remedy in find("web").problem
+
+
+@pytest.mark.parametrize(
+    ("canonical", "name"), [("web.staging.svc.", "web.staging.svc"), ("host-7.example", "web"), ("", "web")]
+)
+def test_name_of_a_service_includes_its_search_domain_but_no_alias(monkeypatch, canonical, name):
+    answer = [(socket.AF_INET, socket.SOCK_STREAM, 0, canonical, ("127.0.0.2", 0))]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: answer)
+
+    assert find("Web") == Lookup(name, ["127.0.0.2"])
 
 
 def test_two_seats_get_a_warning_whose_remedy_works(service, logged):

@@ -40,6 +40,7 @@ class Yielding:
         self._actor = parts.actor
         self._census = census
         self._origin = origin
+        self._spelled = parts.settings.spelled
         self._now_s = parts.loop.now_s
         self._name = parts.settings.name
         self._timeout_s = parts.settings.election_timeout_ms / 1000
@@ -79,7 +80,7 @@ class Yielding:
             return
         self._compare(header.sender, report)
         if not self._actor.yield_reason:
-            self._log_meeting(header, _OTHER_YIELDS if report.reason else _BOTH_SERVE)
+            self._log_meeting(header, _OTHER_YIELDS if report.reason else self._spelled(_BOTH_SERVE))
 
     def _adopt_reason(self, report: Report) -> None:
         """A member of this cluster has reported. Only some can decide to yield, and the others follow them."""
@@ -103,10 +104,10 @@ class Yielding:
         if age_s <= YOUNG_S and _never_joined(sender, own):
             cause = f"its initial member {sender} holds the data of an older cluster"
             remedy = f"remove {sender} from it with remove_member"
-            origin.set_reason(_YIELDS.format(cause, remedy), holder=sender)
+            origin.set_reason(self._spelled(_YIELDS).format(cause, remedy), holder=sender)
         elif report.is_live and other is not None and _is_displaced(own, other):
             cause = f"an older cluster has a leader, and has other data directories for {', '.join(own.voters)}"
-            origin.set_reason(_YIELDS.format(cause, "stop the other cluster"))
+            origin.set_reason(self._spelled(_YIELDS).format(cause, "stop the other cluster"))
             self._confirmed_s = self._now_s()
             self._is_fresh = True
         self._apply()
