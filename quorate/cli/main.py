@@ -34,6 +34,7 @@ COMMANDS = {
     "get": "Print the value of KEY.",
     "import": "Store the keys and values of a JSON lines file.",
     "incr": "Add to the integer under KEY.",
+    "init": "Create the cluster of a new service's replicas, once.",
     "keys": "Create keys and manage the allow-list.",
     "lease": "Grant, renew, inspect and revoke leases.",
     "lock": "Run a command while holding a lock.",

@@ -30,10 +30,13 @@ class Service(NamedTuple):
     Attributes:
         address: the value of QUORATE_DISCOVER.
         secrets: those of the replicas; None if they have none.
+        find: looks a name up as the replicas do, and blocks. Returns the name with its search domain, the hosts, and
+            why there are none.
     """
 
     address: Address
     secrets: Secrets | None
+    find: Callable[[str], tuple[str, list[str], str]]
 
 
 class Settings(NamedTuple):

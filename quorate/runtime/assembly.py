@@ -144,14 +144,7 @@ def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitS
     client_addresses = ClientAddresses(settings.name, listen, settings.client_peers, peers)
     limits = ClientLimits.of(settings.config)
     clients = ClientPort(
-        network,
-        settings.name,
-        listen and str(listen),
-        limits,
-        LIMITS,
-        client_addresses,
-        tracing=tracing,
-        service=str(settings.discover or ""),
+        network, settings.name, listen and str(listen), limits, LIMITS, client_addresses, tracing=tracing
     )
     resources.callback(clients.release)
     clients.listen()
@@ -222,6 +215,7 @@ def _build(
         dump=diagnostics.dump,
         relay=forwarding.relay,
         manage=membership.manage,
+        service=lambda: membership.service,
     )
     http = _serve_http(settings, site, state, streams, resources)
     if http is not None:

@@ -127,7 +127,6 @@ class ClientPort:
         dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
         tracing: the node's tracing, or None.
         relay: returns how to reach the leader if clients cannot be redirected to it, and None otherwise.
-        service: the DNS name and port by which the member finds the other replicas; empty if there is none.
 
     Raises:
         InvalidAddress: `listen` is invalid.
@@ -147,7 +146,6 @@ class ClientPort:
         dump: Callable[[], bytes] | None = None,
         tracing: MemberTracing | None = None,
         relay: Callable[[], Forward | None] = lambda: None,
-        service: str = "",
     ) -> None:
         self.facts = facts
         self.set_log_level = set_log_level
@@ -185,7 +183,7 @@ class ClientPort:
         self._backups = Backups(member)
         self._permissions = Permissions(member, self._addresses, network.statistics)
         self._management: Management | None = None
-        self._service = service
+        self._service: Callable[[], str] | None = None
 
     @property
     def address(self) -> str:
@@ -238,6 +236,7 @@ class ClientPort:
         dump: Callable[[], bytes] | None = None,
         relay: Callable[[], Forward | None] | None = None,
         manage: Manage | None = None,
+        service: Callable[[], str] | None = None,
     ) -> None:
         """Send requests to a node from now on; opens the port like `listen`.
 
@@ -245,14 +244,15 @@ class ClientPort:
             machine: the node's state machine, whose `encode_result` encodes results; None for a witness.
             facts, set_log_level, dump, relay: replace the constructor's, for parts that are built around the node.
             manage: answers `MANAGE`; None refuses that.
+            service: returns the DNS name by which the member finds the other replicas, or "".
         """
         self.listen()
         self.facts = facts or self.facts
         self.set_log_level = set_log_level or self.set_log_level
         self.dump = dump or self.dump
         self.relay = relay or self.relay
-        if manage is not None:
-            self._management = Management(self._network.loop, manage)
+        self._management = None if manage is None else Management(self._network.loop, manage)
+        self._service = service
         self._actor = actor
         self._machine = machine
         self.translator = Translator(Capabilities(machine).encode_result)
@@ -784,8 +784,8 @@ class ClientPort:
             leader = self._member  # clients take this to mean: send your writes here
         limits = (None if actor is None else actor.session_limits) or self._session_limits
         about = greeting(self._member, leader, self._machine, limits, self._limits.frame_bytes)
-        if self._service:
-            about["service"] = self._service
+        if self._service is not None:
+            about["service"] = self._service()
         if actor is not None:
             commit_index, committed = actor.committed
             # Include both configurations, since a pending change may still be rolled back.

@@ -57,7 +57,8 @@ class KnockingConnection(ClientConnection):
             network, route, len(KNOCK), self._knock, on_refused=lambda: on_knock(Knock.REFUSED)
         )
         self._knocking.on_failed_handshake = self._note_hang_up
-        to_guest_port = Route(guest_address(route.address), guest_address(route.address).endpoint, route.server_key)
+        resolved = Address.parse(route.endpoint.removeprefix("tcp://"))
+        to_guest_port = Route(guest_address(route.address), guest_address(resolved).endpoint, route.server_key)
         super().__init__(network, to_guest_port, on_change, on_answer, on_close, lambda _: None)
         self.route = route  # by which the channel knows this connection
 

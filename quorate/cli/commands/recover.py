@@ -13,10 +13,11 @@ from quorate.actors.storage.member_backup import stored_by
 from quorate.actors.storage.real_disk import held
 from quorate.actors.storage.survivor import check_place, recover
 from quorate.actors.text import one_line
-from quorate.cli.options import JSON
 from quorate.raft.snapshot import Snapshot
 from quorate.system.shells import quote
 
+from .asking import given_flags
+from .live import LIVE_ONLY, require_replicas, start_cluster, with_live_options
 from .offline import (
     DIRECTORY,
     GAP,
@@ -32,45 +33,63 @@ from .offline import (
 
 
 @click.command("recover", short_help="Create a new cluster from one survivor when a majority is lost.")
-@click.argument("survivor", type=DIRECTORY)
-@click.argument("directory", type=DIRECTORY)
+@click.argument("survivor", type=DIRECTORY, required=False)
+@click.argument("directory", type=DIRECTORY, required=False)
 @members_option(
     "The members of the new cluster, with addresses.  [default: the survivor, at its old address]", required=False
 )
 @machine_option("required unless it is the key-value store")
 @GAP
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
-@JSON
+@with_live_options
 @clean_up_on_signals()
 def command(
-    survivor: Path,
-    directory: Path,
+    survivor: Path | None,
+    directory: Path | None,
     members: dict[str, str] | None,
     machine: Callable[[], Any] | None,
     gap: int,
     yes: bool,
+    timeout: float,
+    secret_file: Path | None,
     as_json: bool,
 ) -> None:
-    """Create a new cluster in DIRECTORY from SURVIVOR, the data directory of a stopped member.
+    """Continue from a survivor after a majority of the voters is lost for good.
 
     \b
-      quorate recover data/n1 recovered
-      quorate serve --name n1 --data-dir recovered/n1 ...
+      quorate recover                     # running replicas, with their variables
+      quorate recover data/n1 recovered   # a stopped member's data directory
 
-    This is the last resort after a majority of the members is lost for good. If they may come back, wait for them: a
-    majority continues by itself and loses nothing. If several members are left, choose the one with the highest term
-    and, among those, the highest log index. The command prints both before it asks for confirmation.
+    If the voters may come back, wait for them: a majority continues by itself and loses nothing. Writes that they
+    acknowledged without the survivor are lost. The survivor's whole log is kept, even entries that the cluster had not
+    committed. Revisions and leases skip ahead to the clock, as after quorate restore, so make sure that it is right.
 
-    Writes that the lost members acknowledged without the survivor are lost. The survivor's whole log is kept, even
-    entries that the cluster had not committed. SURVIVOR is only read; keep it until the new cluster works.
+    Without arguments, it asks the running replicas at QUORATE_DISCOVER, picks the most advanced one, says what may be
+    lost, and asks for confirmation. The other replicas then join that one, as does an old voter that returns.
 
-    The new cluster has an id of its own and refuses members of the old one, which must join with empty directories.
-    Revisions and leases skip ahead to this host's clock, as after quorate restore, so make sure that it is right.
-    DIRECTORY must be empty or not exist.
+    With arguments, it creates a new cluster in DIRECTORY, which must be empty or not exist, from SURVIVOR, the data
+    directory of a stopped member. If several are left, choose the one with the highest term and, among those, the
+    highest log index; the command prints both before it asks. SURVIVOR is only read; keep it until the new cluster
+    works. That has an id of its own and refuses members of the old one, which must join with empty directories.
 
-    Exit code 0 when DIRECTORY is complete, 1 when SURVIVOR is damaged, 2 when SURVIVOR is in use or belongs to a
-    witness, the confirmation is refused, or a file cannot be read or written.
+    \b
+    Exit codes:
+      0  the new cluster runs, or DIRECTORY is complete
+      1  SURVIVOR is damaged
+      2  usage error, the confirmation was refused, a file cannot be used, or SURVIVOR is in use or a witness's
+      3  nothing was changed: the replicas did not allow it in time, or have no data
+      4  it did not finish; the message says whether a cluster was started
+      5  nothing was changed: the cluster has a leader
     """
+    if survivor is None:
+        for flag in given_flags("members", "machine", "gap"):
+            raise click.UsageError(f"{flag} works only with SURVIVOR and DIRECTORY")
+        require_replicas(", or give SURVIVOR and DIRECTORY")
+        start_cluster("RECOVER", yes=yes, timeout=timeout, secret_file=secret_file, as_json=as_json)
+        return
+    if directory is None:
+        raise click.UsageError("Missing argument 'DIRECTORY'. To recover running replicas, give no argument.")
+    for flag in given_flags(*LIVE_ONLY):
+        raise click.UsageError(f"{flag} works only on running replicas, without SURVIVOR and DIRECTORY")
     with exit_on_error(survivor, directory), held(survivor):
         node, stored = stored_by(survivor)
         check_place(survivor, directory)

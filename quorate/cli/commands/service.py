@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from quorate.client import environment
 from quorate.raft.errors import InvalidConfig
+from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.security.secret import Secrets
 
 if TYPE_CHECKING:
     from quorate.client.settings import Service
+    from quorate.transport_zmq.sockets.address import Address
 
 CLIENT_PORT_VARIABLES = ("QUORATE_CLIENT_LISTEN", "QUORATE_CONFIG")  # with these, a member may have a client port
 CONNECT_S = 1.0
@@ -22,25 +25,29 @@ def names_service() -> bool:
     return os.environ.get(environment.DISCOVER, "").strip() not in ("", "off")
 
 
-def given_service(secret_file: Path | None) -> Service:
-    """Return the service, with the secret from a file or else from the environment.
-
-    Raises:
-        InvalidConfig, InvalidSecret, KeyFileError: a variable or the file cannot be used.
-    """
-    # Imported here, so that --help and usage errors do not wait for them.
-    from quorate.client.settings import Service
-    from quorate.transport_zmq.errors import InvalidAddress
-    from quorate.transport_zmq.sockets.address import Address
+def service_address() -> Address:
+    """Return the value of QUORATE_DISCOVER; raise `InvalidConfig`."""
+    from quorate.transport_zmq.sockets.address import Address  # imported lazily, so that --help need not wait
 
     text = os.environ.get(environment.DISCOVER, "").strip()
-    try:
+    with suppress(InvalidAddress):
         address = Address.parse(text)
-    except InvalidAddress:
-        address = Address(text, 0)
-    if not address.port or "$" in text:
-        raise InvalidConfig(environment.DISCOVER, text, "the replicas' DNS name and peer port, for example web:7101")
-    return Service(address, environment.secrets() if secret_file is None else Secrets.load(secret_file))
+        if address.port and "$" not in text:
+            return address
+    raise InvalidConfig(environment.DISCOVER, text, "the replicas' DNS name and peer port, for example web:7101")
+
+
+def given_secrets(file: Path | None) -> Secrets | None:
+    """Return the replicas' secrets from a file, or else from the environment; raise `InvalidSecret`, `KeyFileError`."""
+    return environment.secrets() if file is None else Secrets.load(file)
+
+
+def given_service(secret_file: Path | None) -> Service:
+    """Return the service as a client takes it; raises the errors of the two functions above."""
+    from quorate.client.settings import Service
+    from quorate.runtime.this_host import find
+
+    return Service(service_address(), given_secrets(secret_file), find)
 
 
 def has_local_client_port() -> bool:

@@ -102,7 +102,11 @@ def _is_healthy(found: list[EndpointStatus], require_ready: bool) -> bool:
     if require_ready and any(each.node and each.node.get("why_not_ready") for each in found):
         return False
     roles = [UNREACHABLE if each.node is None else each.node["role"] for each in found]
-    return UNREACHABLE not in roles and "leader" in roles
+    return UNREACHABLE not in roles and "leader" in roles and len(_clusters(found)) <= 1
+
+
+def _clusters(found: list[EndpointStatus]) -> set[str]:
+    return {each.node["cluster"] for each in found if each.node and each.node.get("cluster")}
 
 
 def _as_object(found: list[EndpointStatus], require_ready: bool) -> dict[str, Any]:
@@ -142,6 +146,8 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
             )
             for id in sorted(unasked)
         ]
+    if len(clusters := _clusters(found)) > 1:
+        problems.append(Text(f"These nodes belong to {len(clusters)} clusters; --json shows each node's."))
     newest = max(nodes, key=lambda node: (bool(node.get("schedules")), node.get("applied_index", 0)), default={})
     lines = [
         *map(Text, _sizes((leading or newest).get("sizes", {}))),

@@ -7,17 +7,18 @@ was looked up, and no request but `STATUS` is sent before the replicas have answ
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.actors.runtime.alarm import Alarm
 from quorate.actors.runtime.loop import Loop, PendingResult
-from quorate.client.settings import Service, Settings
+from quorate.client.settings import Settings
 from quorate.raft.errors import RaftError
 from quorate.transport_zmq.errors import NotAdmitted, NotConnected
 from quorate.transport_zmq.security.allow_list import AllowList
+from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.sockets.address import Address, Resolve
 from quorate.transport_zmq.sockets.connection import Connection, Route
 from quorate.transport_zmq.sockets.knock import Knock, KnockingConnection, guest_address
@@ -40,17 +41,17 @@ FORGET_S = 5.0  # after this long, an address that is neither listed nor connect
 MAX_HANG_UPS = 2  # one proves nothing, since a port that closes hangs up too
 
 
-def security_of(service: Service) -> Security | None:
-    """Return the keys of a member of the service."""
-    return None if service.secrets is None else Security(None, AllowList(None), service.secrets)
+def security_of(secrets: Secrets | None) -> Security | None:
+    """Return the keys of a member with these secrets."""
+    return None if secrets is None else Security(None, AllowList(None), secrets)
 
 
 class ReplicaConnection(NodeConnection):
     """The connection to one replica's guest port.
 
     Args:
-        address: the replica's peer address, with an IP address.
-        service: the name and port that have led to it.
+        address: the replica's peer address.
+        services: the names, of which it must report one as its service's; empty to accept any.
         doubt: returns why no replica may be sent requests yet, or "".
     """
 
@@ -58,12 +59,12 @@ class ReplicaConnection(NodeConnection):
         self,
         network: Network,
         address: Address,
-        service: Address,
         cluster: Callable[[int, bool], int],
         on_change: Callable[[], None],
+        services: Sequence[str] = (),
         doubt: Callable[[], str] = lambda: "",
     ) -> None:
-        self._service = service
+        self._services = services
         self._doubt = doubt
         self._knock = Knock.UNANSWERED
         self._hang_ups = 0
@@ -124,10 +125,9 @@ class ReplicaConnection(NodeConnection):
             self._on_change()
 
     def _on_hello(self, error: Exception | None, told: Any) -> None:
-        own = self._service
-        if error is None and not own.is_literal and _plain(told.get("service", "")) != _plain(str(own)):
+        if error is None and self._services and told.get("service") not in self._services:
             self._greeted = False
-            self._refuse(NotAdmitted.replica_service(self.endpoint, str(own), told.get("service", "")))
+            self._refuse(NotAdmitted.replica_service(self.endpoint, self._services[0], told.get("service", "")))
         else:
             super()._on_hello(error, told)
 
@@ -138,13 +138,16 @@ class ReplicaConnections(ClusterConnections):
     def __init__(self, settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> None:
         assert settings.service is not None
         self._service = settings.service.address
+        self._find = settings.service.find
+        self._services: list[str] = []  # the name as the name server has qualified it, and as it was given
+        self._lookup_problem = "the name server has not answered"
         self._listed_s: dict[ReplicaConnection, float] = {}  # when a lookup last returned each address
         self._has_looked_up = False
         self._survey_ends_s = math.inf
         self._survey_alarm = Alarm(SURVEY_S, self._review, loop)
         self._doubt = "the replicas have not answered yet"
         plain = settings._replace(endpoints=[], token=None)
-        super().__init__(plain, loop, resolve, discovery, security_of(settings.service))
+        super().__init__(plain, loop, resolve, discovery, security_of(settings.service.secrets))
         self._stop_looking = loop.spawn(self._keep_looking)
 
     def members(self) -> tuple[str, ...]:
@@ -162,7 +165,7 @@ class ReplicaConnections(ClusterConnections):
             return await super().about(deadline)
         except Unavailable:
             what = f"no replica of {self._service} could serve the request"
-            advice = "check QUORATE_DISCOVER, and see `quorate status`"
+            advice = "`quorate status` shows what the replicas wait for" if self._ready else "check that they run"
             raise Unavailable(what, deadline.timeout_s, self._problems(), advice) from None
 
     async def find_others(self, deadline: Deadline) -> None:
@@ -186,8 +189,7 @@ class ReplicaConnections(ClusterConnections):
 
     def _problems(self) -> dict[str, str]:
         if not self._nodes:
-            problem = "the name does not resolve" if self._has_looked_up else "the name server has not answered"
-            return {str(self._service): problem}
+            return {str(self._service): self._lookup_problem}
         return {
             node.name: node.problem or (self._doubt if node.cluster else "it has no cluster") or "it is not ready"
             for node in self._nodes
@@ -249,7 +251,9 @@ class ReplicaConnections(ClusterConnections):
             return [service]
         hosts: set[str] = set()
         for _ in range(REPEATED_LOOKUPS):
-            answer = await self.loop.run_blocking(self._network.resolve, service.host)
+            name, answer, self._lookup_problem = await self.loop.run_blocking(self._find, service.host)
+            if answer:
+                self._services = [name, service.host.lower().removesuffix(".")]
             hosts.update(answer)
             if len(answer) < CUT_ANSWER:
                 break
@@ -279,14 +283,9 @@ class ReplicaConnections(ClusterConnections):
         node: ReplicaConnection = ReplicaConnection(
             self._network,
             address,
-            self._service,
             self._check_cluster,
             lambda: self._on_change(node),
+            self._services,
             lambda: self._doubt,
         )
         return node
-
-
-def _plain(service: str) -> str:
-    """Return a service's name without the differences that DNS ignores, and without the port."""
-    return service.rpartition(":")[0].lower().removesuffix(".")

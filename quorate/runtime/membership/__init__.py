@@ -63,7 +63,7 @@ class Membership:
         self._attendance = Attendance(parts, census, self._seats)
         self._turns = Turns(parts, census)
         self._admission = Admission(parts, census, self._attendance, self._turns)
-        self._renewal = Renewal(parts, ports.directory, lambda: self._service, lambda: self._seats.is_stopping)
+        self._renewal = Renewal(parts, ports.directory, lambda: self.service, lambda: self._seats.is_stopping)
         self.joining = Joining(
             parts, census, self._attendance, self._admission, discovery, self._renewal, ports.directory.file(JOINING)
         )
@@ -140,12 +140,12 @@ class Membership:
             self._renewal.meet(heard.header, details or Details())
 
     @property
-    def _service(self) -> str:
+    def service(self) -> str:
         return "" if self._discovery is None else self._discovery.name
 
     def _details(self) -> Details:
         lineage = self._renewal.lineage
-        return Details(self._service, lineage.charter, lineage.replaces)
+        return Details(self.service, lineage.charter, lineage.replaces)
 
     def _standing(self, receiver: str) -> Standing:
         standing = self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
