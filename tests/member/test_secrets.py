@@ -77,6 +77,7 @@ def test_invalid_secret_is_rejected_without_being_quoted(tmp_path, secret):
 @pytest.mark.contract("A7")
 def test_member_with_another_secret_cannot_join_and_no_secret_is_shown(replicas, monkeypatch, logged):
     monkeypatch.setenv("QUORATE_SECRET", OLD)
+    monkeypatch.setenv("QUORATE_JOIN", "false")  # so that two can bootstrap
     n1, n2, n3 = replicas.start("n1"), replicas.start("n2", secret=OLD), replicas.start("n3", secret=NEW)
 
     n1.wait_until_ready(T)
@@ -215,7 +216,7 @@ def test_reader_lists_leases_without_a_refused_write(replicas, stack):
 @pytest.mark.contract("A7")
 def test_reader_cannot_write_through_a_member_that_forwards(replicas, stack):
     replicas.endpoints.update(n1="off", n2="off")
-    for member in [replicas.start(name, secret=OLD) for name in NAMES[:2]]:
+    for member in [replicas.start(name, secret=OLD, join=False) for name in NAMES[:2]]:
         member.wait_until_ready(T)
     replicas.start("n3", secret=OLD).wait_until_ready(T)
     writer = stack.enter_context(Client(replicas.endpoints["n3"], token=token()))
