@@ -3,6 +3,7 @@ name: tickets
 services:
   web:
     image: registry.example/tickets:1
+    scale: 3
     entrypoint: [python3, -m, uvicorn, "tickets:app", --host=, --timeout-graceful-shutdown=10]
     environment:
       QUORATE_DISCOVER: web:7101

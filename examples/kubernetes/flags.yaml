@@ -42,7 +42,6 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NAME).flags-members:7101"}
             - {name: QUORATE_DATA_DIR, value: /var/lib/quorate/member}
             - {name: QUORATE_SECRET_FILE, value: /run/quorate/secret}
-            - {name: QUORATE_CLIENT_LISTEN, value: "[::]:7201"} # for the command line
             - {name: QUORATE_HTTP, value: "[::]:7301"} # for probes and metrics
             - {name: QUORATE_HTTP_HOSTS, value: $(QUORATE_NAME).flags-members}
           ports:
@@ -51,7 +50,7 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
           startupProbe: # uvicorn listens once the member has caught up
             tcpSocket: {port: web}
             periodSeconds: 2
-            failureThreshold: 300
+            failureThreshold: 43200 # a day, since it may be waiting for `quorate init` or a backup
           livenessProbe: # a member that has failed closes this port
             httpGet: {path: /livez, port: member-http}
             timeoutSeconds: 5

@@ -56,7 +56,7 @@ spec:
           startupProbe: # uvicorn listens once the member has caught up
             tcpSocket: {port: 8000}
             periodSeconds: 2
-            failureThreshold: 300
+            failureThreshold: 43200 # a day, since it may be waiting for `quorate init` or a backup
           livenessProbe:
             httpGet: {path: /livez, port: 8000}
             timeoutSeconds: 5

@@ -31,6 +31,8 @@ def test_three_variables_deploy_the_example(tmp_path):
             stderr=output,
         )
     try:
+        until(lambda: "quorate init" in log.read_text(encoding="utf-8"), "for the replica to ask for init", 60)
+        assert quorate("init", environment=variables).wait() == 0
         until(lambda: "Uvicorn running" in log.read_text(encoding="utf-8"), "for the service to listen", 60)
         with urllib.request.urlopen(f"http://127.0.0.1:{web_port}/tickets", data=b"", timeout=60) as response:
             assert json.load(response) == {"ticket": 1}
