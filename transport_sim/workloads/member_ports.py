@@ -260,7 +260,9 @@ class _OpenDirectory:
             identity = renewals.restore(host, old.backup, address, self._release)
         new = self._machines.directory(host)
         new.stored = identity
-        new.files |= {name: content for name, content in old.files.items() if name == CHARTER}
+        new.files = old.files  # the caller may have a file open
+        for name in new.files.keys() - {CHARTER}:
+            del new.files[name]
 
     def notes(self) -> SimNotes:
         return self._host.notes
