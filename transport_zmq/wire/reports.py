@@ -64,6 +64,7 @@ class Standing(Flag):
     GIVES_TURN = 1 << 10  # it leads, and lets the receiver do so
     LISTS_RECEIVER = 1 << 11  # its last lookup has returned the receiver's host
     PAUSED = 1 << 12  # it leads, and has too few voters to accept writes
+    MISSES_CLUSTER = 1 << 13  # it is empty, and knows that there has been a cluster, or may have been
 
 
 _KNOWN_FLAGS = sum(each.value for each in Standing)

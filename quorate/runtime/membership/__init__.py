@@ -151,6 +151,8 @@ class Membership:
         standing = self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
         if not self.joining.is_listed:
             standing |= Standing.UNLISTED
+        if self.joining.misses_cluster:
+            standing |= Standing.MISSES_CLUSTER
         if self._admission.wants_turn:
             standing |= Standing.WANTS_TURN
         if heard := self._census.latest.get(receiver):

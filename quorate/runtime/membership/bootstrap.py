@@ -10,6 +10,7 @@ from __future__ import annotations
 from quorate.actors.log import logger
 from quorate.raft.membership import Configuration
 from quorate.runtime.advice import CLUSTER_GONE, NEEDS_INIT
+from quorate.transport_zmq.wire.reports import Standing
 
 from .census import Census
 from .discovery import Discovery
@@ -48,9 +49,7 @@ class Bootstrap:
 
     async def attempt(self) -> None:
         """Give the node its initial configuration, unless a cluster may exist."""
-        record = self._renewal.record
-        is_commanded = record.pledge.charter or record.lineage.charter  # a command decides, even with "auto"
-        if self._discovery is not None and (is_commanded or not self._settings.may_bootstrap):
+        if self._discovery is not None and (not self._settings.may_bootstrap or self._is_cluster_missed):
             self._await_command(self._discovery)
         elif not self._settings.may_bootstrap:
             self._progress.note_obstacle(
@@ -70,6 +69,25 @@ class Bootstrap:
         else:
             self.bootstrap_alone("since all replicas that it finds are empty")
 
+    @property
+    def misses_cluster(self) -> bool:
+        """Whether this replica is empty, and has its own evidence of a cluster, so that `quorate init` would refuse."""
+        if self._discovery is None or self._actor.configuration.members:
+            return False
+        record = self._renewal.record
+        if self._settings.may_bootstrap:  # it forgets a cluster at a restart, but a command decides
+            return bool(self._census.holder or record.pledge.charter or record.lineage.charter)
+        if record.met or record.lineage.charter:
+            return True
+        founders = {incarnation for incarnation, _ in record.pledge.founders}
+        return bool(founders) and not founders <= {each.header.incarnation for each in self._discovery.replicas}
+
+    @property
+    def _is_cluster_missed(self) -> bool:
+        """Whether any replica `misses_cluster`. All must name the same command."""
+        replicas = [] if self._discovery is None else self._discovery.replicas
+        return self.misses_cluster or any(Standing.MISSES_CLUSTER in each.report.standing for each in replicas)
+
     def end_survey(self) -> None:
         """Stop asking who is at the addresses of silent peers."""
         if self._listed:
@@ -80,8 +98,7 @@ class Bootstrap:
         if obstacle := discovery.why_not_eligible():
             self._progress.note_obstacle(obstacle)
             return
-        record = self._renewal.record
-        advice = CLUSTER_GONE if record.met or record.lineage.charter else NEEDS_INIT
+        advice = CLUSTER_GONE if self._is_cluster_missed else NEEDS_INIT
         self._progress.note_obstacle(advice.format(self._settings.discover.host), NOTICE_TIMEOUTS)
 
     def bootstrap_alone(self, why: str) -> None:

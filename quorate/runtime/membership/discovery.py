@@ -63,6 +63,11 @@ class Discovery:
         headers = [heard.header for heard in self._answers().values() if heard.configuration.cluster]
         return {each.sender: each.address for each in headers if each.sender != self._settings.name}
 
+    @property
+    def replicas(self) -> list[Heard]:
+        """The recent answers of this service's replicas."""
+        return list(self._answers().values())
+
     def lists(self, address: str) -> bool:
         """Whether the last lookup has returned the host of an address."""
         return address.rpartition(":")[0].strip("[]") in self._hosts
@@ -101,10 +106,19 @@ class Discovery:
             if not lookup.problem:  # otherwise the last addresses are the best guess
                 self.name = lookup.name if lookup.hosts else self.name
                 self._hosts = lookup.hosts
-                self._addresses = [str(Address(host, self._service.port)) for host in self._usable(lookup.hosts)]
+                listed = [str(Address(host, self._service.port)) for host in self._usable(lookup.hosts)]
+                self._addresses = list(dict.fromkeys([*listed, *self._worth_keeping()]))
                 self._looked_up_s = began_s
                 self.is_listed |= self.lists(self._transport.book.own)
             await self._pause(LOOKUP_TIMEOUTS)
+
+    def _worth_keeping(self) -> list[str]:
+        """Return the addresses to keep asking, since the next lookup may be partial, and leave them out.
+
+        Replicas that bootstrap by themselves must agree on the empty ones, so they go by the name alone for those.
+        """
+        keeps_empty = not self._settings.may_bootstrap
+        return [at for at, heard in self._answers().items() if keeps_empty or heard.configuration.cluster]
 
     async def survey(self) -> None:
         """Keep asking the addresses who they are, until the member stops.

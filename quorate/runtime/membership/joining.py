@@ -130,6 +130,10 @@ class Joining:
         """Whether this member is among its own peers."""
         return self._settings.name in self._settings.peers if self._discovery is None else self._discovery.is_listed
 
+    @property
+    def misses_cluster(self) -> bool:
+        return self._bootstrap.misses_cluster
+
     def note_takeover(self) -> None:
         """Note that this process has taken the member over from another.
 
