@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar
 
@@ -68,6 +69,12 @@ class BaseMember(Generic[M_co]):  # noqa: UP046 (a type parameter cannot be decl
         self._changes = changes
         self._lifecycle = Lifecycle(resolved, registry, self._jobs, changes, self._on_first_use)
         self._state = LocalState(self._lifecycle.running)
+        self._be_guest_in_spooler()
+
+    def _be_guest_in_spooler(self) -> None:
+        if uwsgi.is_spooler():
+            self._lifecycle.settings = replace(self._lifecycle.settings, is_guest=True)
+            self._jobs.become_guest()
 
     def _resolve_settings(self, keywords: dict[str, Any]) -> Settings:
         return settings_from(self._machine, keywords)
@@ -300,6 +307,7 @@ class BaseMember(Generic[M_co]):  # noqa: UP046 (a type parameter cannot be decl
         Unlike `start`, this does not close the member after an error: uWSGI only prints it, and keeps the worker.
         """
         lifecycle = self._lifecycle
+        self._be_guest_in_spooler()
         if lifecycle.settings.is_guest:
             self._connect_for_callbacks()
         elif lifecycle.is_deferred and not lifecycle.is_here:

@@ -22,6 +22,7 @@ class MemberDispatcher(BackgroundDispatcher[MemberLinks]):
     def __init__(self, lifecycle: Lifecycle) -> None:
         self._lifecycle = lifecycle
         self._core_by_pid = lifecycle.core_by_pid
+        lifecycle.workforce = lambda: self.workforce
 
     @property
     def core(self) -> Core[MemberLinks]:  # type: ignore[override]

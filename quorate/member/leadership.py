@@ -19,12 +19,15 @@ from contextvars import Context
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
+import gevent
+
 from quorate.actors.arguments import check_function, check_has_run
 from quorate.actors.log import logger
 from quorate.actors.ports import Clock
 from quorate.actors.runtime import background
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import run
+from quorate.actors.runtime.native_threads import host_hub
 from quorate.actors.runtime.timers import MonotonicClock
 from quorate.raft.members.tenure import Tenure
 
@@ -201,12 +204,16 @@ class BaseJobs:
     """A member's leader-only jobs, and their supervisor.
 
     Subclasses run the jobs in threads or in asyncio tasks. The ticks of schedules get their threads or tasks here too.
+
+    Attributes:
+        is_retired: whether this process leaves the jobs to others, because it has been told to stop.
     """
 
     cancellation: tuple[type[BaseException], ...] = ()  # what `_cancel` raises in a job
     is_async = True
 
     def __init__(self, settings: Settings) -> None:
+        self.is_retired = False
         self._member = settings.name
         self._is_guest = settings.is_guest
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
@@ -217,6 +224,7 @@ class BaseJobs:
         self._new_runner: Callable[[float], Runner] | None = None  # once a schedule has been declared
         self._runner: Runner | None = None
         self._started_s: list[float] = []  # holds the member's start time until a runner pops it, or a stop clears it
+        self._are_ticks_paused = False  # whether only `pause_ticks` has stopped them
 
     @property
     def is_leader(self) -> bool:
@@ -230,7 +238,7 @@ class BaseJobs:
     @property
     def is_willing(self) -> bool:
         """Whether this process has jobs, and would run them."""
-        return bool(self._jobs) and not self._watch.is_closed
+        return bool(self._jobs) and not self._watch.is_closed and not self.is_retired
 
     @property
     def is_busy(self) -> bool:
@@ -245,6 +253,8 @@ class BaseJobs:
         """Prepare for the tenures of a new start. Runs on the background thread."""
         if self._watch.is_inherited:
             self._running = {}  # those are the parent's jobs
+        self.is_retired = False
+        self._are_ticks_paused = False
         self._runner = None
         self._started_s = []
         self._watch = TenureWatch(clock, now_s)
@@ -265,9 +275,36 @@ class BaseJobs:
 
     def begin_stop(self) -> None:
         """Claim no more ticks, and begin the grace period of those that run. Idempotent, and never blocks."""
+        self._are_ticks_paused = False
         self._started_s = []
         if self._runner is not None:
             self._runner.begin_stop()
+
+    def pause_ticks(self) -> None:
+        """Like `begin_stop`, until `resume`."""
+        if self._started_s or (self._runner is not None and not self._runner.is_stopping):
+            self.begin_stop()
+            self._are_ticks_paused = True
+
+    @property
+    def has_ticks(self) -> bool:
+        """Whether ticks may still run here. After a stop has begun, that lasts for at most their grace period."""
+        return self._runner is not None and not self._runner.watch.is_closed
+
+    def resume(self) -> None:
+        """Take jobs and ticks again, unless the member is being closed. Runs on the background thread."""
+        self.is_retired = False
+        if self._are_ticks_paused:
+            self._are_ticks_paused = False
+            self._in_host(self.start_ticks)
+
+    def become_guest(self) -> None:
+        """Run nothing in this process. Call this before the start."""
+        self._is_guest = True
+
+    def _in_host(self, function: Callable[[], object]) -> None:
+        """Call a function where the tasks that it starts belong to the host program."""
+        function()
 
     async def drain_ticks(self) -> None:
         """Like `begin_stop`, and wait until the running ticks have finished or been cut off."""
@@ -435,6 +472,7 @@ class Jobs(BaseJobs):
     def __init__(self, settings: Settings) -> None:
         super().__init__(settings)
         self._unsupervised: list[TenureWatch] = []  # a member without jobs needs no thread
+        self._host_hub: Any = None
 
     def add(self, job: Job) -> None:
         super().add(job)
@@ -442,6 +480,7 @@ class Jobs(BaseJobs):
 
     def start(self) -> None:
         """Begin to run the jobs, once the member accepts calls."""
+        self._host_hub = host_hub()
         self._unsupervised = [self._watch]
         self._ensure_supervisor()
         self.start_ticks()
@@ -467,6 +506,12 @@ class Jobs(BaseJobs):
                 threading.Event().wait()  # as in `_spawn`
 
         threading.Thread(target=work, name=name, daemon=True).start()
+
+    def _in_host(self, function: Callable[[], object]) -> None:
+        if self._host_hub is None:
+            function()
+        else:
+            self._host_hub.loop.run_callback_threadsafe(gevent.spawn, function)
 
     def _ensure_supervisor(self) -> None:
         if not self._jobs or self._watch.is_inherited:

@@ -7,7 +7,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -26,24 +26,29 @@ from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
 from quorate.actors.supervision.supervisor import explain_missing_snapshot
 from quorate.raft.errors import QuorateError, UsageError
+from quorate.runtime.advice import awaits_command, is_one_off
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.ports import Ports
 from quorate.runtime.settings import Settings
 from quorate.runtime.system import system_ports
+from quorate.system import processes
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import resolve
 
 from . import dev, uwsgi
 from .changes import Changes
+from .departure import LIVES_ON_S, Departure, Listener, Notice
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted
 from .launcher import RealLauncher
 from .leadership import BaseJobs
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
 from .sharing.rendezvous import DirectoryRendezvous
-from .sharing.roster import is_child_of_master, is_child_of_reloader
+from .sharing.roster import is_child_of_master, is_child_of_reloader, new_workers
 
 if TYPE_CHECKING:
+    from quorate.queues.workforce import Workforce
+
     from .guests.search import Dialer
 
 RESOLVE_POLL_S = 0.25
@@ -52,6 +57,7 @@ ATTACH_S = 1.0  # how long a forked child's first use waits for the owner's firs
 EXIT_JOBS_S = 1.0  # how long the interpreter's exit waits for jobs
 EXIT_S = 2.0  # how long it then waits for the handover; contract H2 limits the sum
 EXIT_FLUSH_S = 0.5  # the part of that which is kept for syncing and releasing the files
+NOTICE_S = 5.0  # how long a signal that is held back waits for a background thread that is blocked
 ATTACH_POLL_S = 0.005
 MAX_WORK_TIMEOUTS = 5  # how many times `start_timeout` a start may spend on a large state, on top of that timeout
 
@@ -78,6 +84,14 @@ def _system_dialer(settings: Settings) -> Dialer:
     return SystemDialer(settings)
 
 
+def _system_stop_signals(listener: Listener) -> AbstractContextManager[object]:
+    if not processes.CAN_ASK_TO_EXIT:
+        return nullcontext()
+    from .stop_signals import watching  # Windows cannot import it
+
+    return watching(listener)
+
+
 @dataclass(frozen=True)
 class ProcessPorts:
     """The parts of the operating system that a `Lifecycle` uses. The simulator replaces them.
@@ -88,6 +102,7 @@ class ProcessPorts:
         at_exit: the functions to call when the interpreter exits.
         dialer: returns the `Dialer` with which a guest connects to members. If None, a guest uses the rendezvous.
         watch_states: a context manager, within which the garbage collector skips large states.
+        watch_stop: a context manager, within which a listener learns that the process has been told to stop.
     """
 
     of_member: Callable[[Settings], Ports]
@@ -95,9 +110,12 @@ class ProcessPorts:
     at_exit: list[Callable[[], object]]
     dialer: Callable[[Settings], Dialer] | None = None
     watch_states: Callable[[States], AbstractContextManager[object]] = nullcontext
+    watch_stop: Callable[[Listener], AbstractContextManager[object]] = nullcontext
 
 
-THIS_PROCESS = ProcessPorts(system_ports, _system_rendezvous, background.at_exit, _system_dialer, COLLECTOR.watching)
+THIS_PROCESS = ProcessPorts(
+    system_ports, _system_rendezvous, background.at_exit, _system_dialer, COLLECTOR.watching, _system_stop_signals
+)
 
 
 class Lifecycle:
@@ -117,6 +135,7 @@ class Lifecycle:
         core_by_pid: that process's core, by its pid. Calls look here first, which is faster than `started`.
         is_deferred: whether `defer` has been called, and the member not been closed since.
         before_first_use: called before a use starts the member. It may replace `settings`, or raise.
+        workforce: returns the workers of the member's queues, if it has any.
     """
 
     def __init__(
@@ -133,6 +152,8 @@ class Lifecycle:
         self.core_by_pid: dict[int, Any] = {}
         self.is_deferred = False
         self.before_first_use: Callable[[], None] | None = None
+        self.workforce: Callable[[], Workforce | None] = lambda: None
+        self._departure: Departure | None = None  # since the process was last told to stop
         self._registry = registry
         self._jobs = jobs
         self._changes = changes
@@ -343,7 +364,14 @@ class Lifecycle:
         self.core_by_pid.clear()  # in place, since the dispatcher holds this very dict
         self.core_by_pid[os.getpid()] = process.core
         self._has_ended = launcher.loop.event()
-        self._task = launcher.loop.spawn(partial(self._run, process, rendezvous, self._has_ended))
+        self._departure = None
+        resources = ExitStack()
+        resources.callback(rendezvous.close)
+        # A child of `multiprocessing` is terminated by its parent, which expects it to die at once.
+        is_helper = is_implicit and parent is not None and not is_child_of_master()
+        if not settings.is_guest and not is_helper:
+            resources.enter_context(self._ports.watch_stop(self))
+        self._task = launcher.loop.spawn(partial(self._run, process, resources, self._has_ended))
         self.process = process
         self._launcher = launcher
         # Last, because other threads take these two to mean that all the rest is in place.
@@ -359,22 +387,27 @@ class Lifecycle:
         run(self.until_ready(timeout_s))
 
     def wait_first_ready(self, timeout_s: float | None, began_s: float) -> None:
-        """Like `wait_ready`, for `start`. Time spent on a large state extends the timeout, up to a limit.
+        """Like `wait_ready`, for `start`, which differs in three ways.
 
-        Failing would not help there, since the next start would have to repeat the same work.
+        Time spent on a large state extends the timeout, up to a limit, since the next start would repeat the same work.
+        The timeout begins again while the member waits for a command such as `quorate init`, which must be able to
+        reach it. And a one-off process need not be ready, as it never will be.
         """
-        run(self.until_ready(timeout_s, began_s, max_work_s=MAX_WORK_TIMEOUTS * (timeout_s or 0)))
+        run(self.until_ready(timeout_s, began_s, is_start=True))
 
-    async def until_ready(self, timeout_s: float | None, began_s: float | None = None, max_work_s: float = 0) -> None:
-        """Like `wait_ready`, on any loop. Up to `max_work_s` of work on the state extend the timeout."""
+    async def until_ready(self, timeout_s: float | None, began_s: float | None = None, is_start: bool = False) -> None:
+        """Like `wait_ready` or, with `is_start`, like `wait_first_ready`; on any loop."""
         deadline = None if timeout_s is None else Deadline(timeout_s, began_s)
         await self._until_started(None if deadline is None else deadline.left_s)
+        max_work_s = MAX_WORK_TIMEOUTS * timeout_s if is_start and timeout_s else 0
         worked_s = 0.0
         while True:
             process = self.running()
             reason = self._check(process)
-            if not reason:
+            if not reason or (is_start and is_one_off(reason)):
                 return
+            if deadline is not None and is_start and awaits_command(reason):
+                deadline = Deadline(deadline.timeout_s)
             if deadline is not None and not deadline.overdue_in_s(worked_s):
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
             loop = process.launcher.loop
@@ -408,6 +441,29 @@ class Lifecycle:
     def begin_exit(self) -> None:
         """Begin the ticks' grace period early, as the interpreter exits."""
         self._jobs.begin_stop()
+
+    def depart(self, notice: Notice) -> Departure:
+        """Begin the steps of a process that has been told to stop, unless they are in progress. Runs on the loop."""
+        assert self.process is not None
+        if self._departure is None or self._departure.is_over:
+            self._departure = Departure(self.process, self._jobs, self.workforce, new_workers)
+            self._departure.begin()
+        if self._departure.notice is not Notice.ENDS and notice is not Notice.TOLD:
+            self._departure.notice = notice
+        return self._departure
+
+    def notify(self, notice: Notice) -> None:
+        """See `Listener`."""
+        background.spawn(partial(self.depart, notice))
+
+    def prepare(self, notice: Notice) -> None:
+        """See `Listener`."""
+        with suppress(background.Late):
+            departure = background.call(partial(self.depart, notice), NOTICE_S)
+            background.call(lambda: run(departure.until_prepared()), LIVES_ON_S)
+            if notice is Notice.ENDS:
+                self._end_with_process(self.settings.stop_timeout_ms / 1000)
+                log_queue.flush()
 
     def stop(self) -> None:
         """Hand the member over or detach from it, and release everything. Idempotent."""
@@ -472,14 +528,14 @@ class Lifecycle:
             while self._launcher is not None and self._launcher.is_launching:
                 gevent.sleep(ATTACH_POLL_S)
 
-    async def _run(self, process: Process, rendezvous: OwnRendezvous, has_ended: Event) -> None:
+    async def _run(self, process: Process, resources: ExitStack, has_ended: Event) -> None:
         self._ports.at_exit.append(self._exit)
         try:
             with self._published(), self._ports.watch_states(partial(_states, process)):
                 await process.run()
         finally:
             has_ended.set()  # its waiters run only after the rest of this block, even if that raises
-            rendezvous.close()
+            resources.close()
             with suppress(ValueError):
                 self._ports.at_exit.remove(self._exit)
 
@@ -491,7 +547,14 @@ class Lifecycle:
         return published(self._registry, self.current)
 
     def _exit(self) -> None:
-        """Hand over as the interpreter exits. The core stays open, so daemon threads wait instead of raising."""
+        """Hand over as the interpreter exits."""
+        if self.is_open:
+            log_queue.discard(is_final=True)  # the host has closed its handlers
+            remedy = "call the member's close() before the program exits, which waits for up to stop_timeout_ms"
+            self._end_with_process(EXIT_S - EXIT_FLUSH_S, remedy)
+
+    def _end_with_process(self, timeout_s: float, remedy: str = "raise stop_timeout_ms") -> None:
+        """Hand over as the process ends. The core stays open, so other threads wait instead of raising."""
 
         def stop() -> None:
             core = self.started().core
@@ -499,18 +562,15 @@ class Lifecycle:
             if core.session is not None:
                 session_id = core.session.leave()
             core.links.end_session(session_id)
-            self._stop(EXIT_S - EXIT_FLUSH_S)
+            self._stop(timeout_s)
 
-        if self.is_open:
-            log_queue.discard(is_final=True)  # the host has closed its handlers
-            actor = None if self.runtime is None else self.runtime.actor
-            with suppress(background.Late, KeyboardInterrupt, SystemExit):
-                self._jobs.stop_at_exit(EXIT_JOBS_S)
-                background.call(stop, self.settings.handover_timeout_s + EXIT_S)
-            if actor is not None and actor.needs_last_snapshot:
-                remedy = "call the member's close() before the program exits, which waits for up to stop_timeout_ms"
-                with suppress(OSError):
-                    os.write(2, f"quorate: {explain_missing_snapshot(actor, remedy)}\n".encode(errors="replace"))
+        actor = None if self.runtime is None else self.runtime.actor
+        with suppress(background.Late, KeyboardInterrupt, SystemExit):
+            self._jobs.stop_at_exit(EXIT_JOBS_S)
+            background.call(stop, self.settings.handover_timeout_s + timeout_s + EXIT_FLUSH_S)
+        if actor is not None and actor.needs_last_snapshot:
+            with suppress(OSError):
+                os.write(2, f"quorate: {explain_missing_snapshot(actor, remedy)}\n".encode(errors="replace"))
 
     def _check(self, process: Process) -> str:
         """Return why the member is not ready. An owner checks now, since its last result may be a second old."""

@@ -18,11 +18,21 @@ BEFORE_FORK = (
 )
 
 
+def is_running() -> bool:
+    """Whether this is a process of uWSGI. An application may have a `uwsgi.py` of its own."""
+    return hasattr(sys.modules.get("uwsgi"), "masterpid")
+
+
+def is_spooler() -> bool:
+    """Whether this is a spooler, which uWSGI only ever ends with SIGKILL."""
+    return is_running() and bool(sys.modules["uwsgi"].i_am_the_spooler())
+
+
 def is_before_fork() -> bool:
     """Whether this is the process from which uWSGI will fork. Without a master, it then becomes the first worker."""
-    uwsgi: Any = sys.modules.get("uwsgi")
-    if not hasattr(uwsgi, "masterpid"):  # not uWSGI, or the application's own uwsgi.py
+    if not is_running():
         return False
+    uwsgi: Any = sys.modules["uwsgi"]
     return uwsgi.worker_id() == 0 and uwsgi.masterpid() in (0, os.getpid())
 
 

@@ -97,6 +97,28 @@ class Workforce:
         if (shift := self._shifts.get(this_process())) is not None:
             shift.resume()
 
+    def pause(self) -> None:
+        """Like `stop`, for a process that has been told to stop. Call this and the next three on the home loop."""
+        if (shift := self._shifts.get(this_process())) is not None:
+            shift.pause()
+
+    def unpause(self) -> None:
+        """Undo `pause`, unless `stop` has followed it."""
+        if (shift := self._shifts.get(this_process())) is not None and not shift.has_stop_begun:
+            shift.resume()
+
+    @property
+    def has_jobs(self) -> bool:
+        return any(consumer.has_jobs for consumer in self._active())
+
+    @property
+    def has_pending_writes(self) -> bool:
+        return any(consumer.has_pending_writes for consumer in self._active())
+
+    def _active(self) -> list[Consumer]:
+        shift = self._shifts.get(this_process())
+        return [] if shift is None else shift.active
+
     def close(self) -> None:
         """After `join`, end the pools, and have `take` raise."""
         if (shift := self._shifts.get(this_process())) is not None:
@@ -169,6 +191,14 @@ class _Shift:
         self.home.call(partial(self._close, error))
 
     # On the home loop
+
+    @property
+    def active(self) -> list[Consumer]:
+        return list(self._group.active)
+
+    def pause(self) -> None:
+        if not self._group.is_stopping:
+            self._stop(None)
 
     def _stop(self, caller: object) -> None:
         self._group.is_stopping = True

@@ -44,6 +44,7 @@ class MemberRuntime:
         on_down: called when the node has stopped, with the error that stopped it, or None.
         actor: the `node` while it runs, and None once it is down.
         failure: the error that stopped the node or the final flush; None if there was none.
+        keeps_seat: whether another process of this host will run the member next, so that `end` hands over no seat.
     """
 
     settings: Settings
@@ -67,9 +68,28 @@ class MemberRuntime:
         self.clock = self.ports.clock
         self.actor: NodeActor | None = self.node
         self.failure: BaseException | None = None
+        self.keeps_seat = False
         self._crash_dump = b""
         self._is_down = self.loop.event()
         self.node.signals.down.add(self._note_down)
+
+    @property
+    def is_restarting(self) -> bool:
+        """Whether the node has stopped so that its data can be replaced. Close the member, and assemble it again."""
+        return self.membership.must_restart and self.actor is None and self.failure is None
+
+    async def hand_over(self) -> None:
+        """Pass on all that the cluster would miss if this member were killed, but keep serving. See `resume`."""
+        await self.membership.hand_over()
+        await hand_over(self.loop, self.supervisor, Deadline(self.settings.stop_timeout_ms / 1000))
+        await self.membership.origin.flush()
+
+    def resume(self) -> None:
+        """Take full part again, after preparing for a stop that has not come."""
+        self.keeps_seat = False
+        self.membership.resume()
+        self.node.keep_saved(False)
+        self.node.cancel_stop()
 
     async def shut_down(self) -> None:
         """Hand over leadership and stop the node within `stop_timeout_ms`, unless it has failed."""
@@ -87,9 +107,12 @@ class MemberRuntime:
         Returns:
             Whether all requests were answered.
         """
+        if self.is_restarting:
+            return True  # it has nothing left to hand over
         self.state.ending = "it is shutting down"
         self.history.note(ENDING)
-        await self.membership.hand_over()
+        if not self.keeps_seat:
+            await self.membership.hand_over()
         deadline = Deadline(timeout_s)
         left_s = await hand_over(self.loop, self.supervisor, deadline)
         all_answered = await self.clients.drained(left_s)
@@ -126,6 +149,8 @@ class MemberRuntime:
     def _note_down(self) -> None:
         self.actor = None
         self.failure = self.supervisor.status().failure
+        if self.is_restarting:
+            self.state.ending = "it is replacing its data"  # so it still counts as alive
         self._is_down.set()
         self.on_down(self.failure)  # first, so that a daemon exits even if there is no memory for a dump
         if self.failure is not None:

@@ -5,13 +5,16 @@ from __future__ import annotations
 import mmap
 import os
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 
 CAN_FORK = sys.platform != "win32"
 CAN_ASK_TO_EXIT = sys.platform != "win32"  # without SIGTERM, whatever stops a program kills it
 
 _OPEN_MAX = 10_240  # macOS may allow no more open files, whatever its hard limit says
+_START_FIELD = 18  # of /proc/PID/stat, after the state
 _MADV_WIPEONFORK = 18  # Linux's, which `mmap` does not name
 
 
@@ -72,6 +75,22 @@ def parent_pid() -> int:
         return windows_session.parent_pid()
     else:
         return os.getppid()
+
+
+def young_siblings(max_age_s: float) -> set[int]:
+    """Return the other running children of this process's parent, up to an age. Only Linux says."""
+    found: set[int] = set()
+    if sys.platform == "linux":
+        parent = os.getppid()
+        with suppress(OSError):
+            for pid in Path(f"/proc/{parent}/task/{parent}/children").read_bytes().split():
+                with suppress(OSError):
+                    _, _, after_name = Path(f"/proc/{int(pid)}/stat").read_bytes().rpartition(b")")
+                    state, *fields = after_name.split()
+                    started_s = int(fields[_START_FIELD]) / os.sysconf("SC_CLK_TCK")
+                    if state != b"Z" and time.clock_gettime(time.CLOCK_BOOTTIME) - started_s <= max_age_s:
+                        found.add(int(pid))
+    return found - {os.getpid()}
 
 
 def pid_namespace() -> int:

@@ -1,6 +1,6 @@
 """Snapshots a typed machine once its writes pause, so that a stop need not be clean (contract T5).
 
-Whatever follows the last snapshot is replayed by the next release, and many programs end on SIGTERM without a handler.
+Whatever follows the last snapshot is replayed by the next release, and any program may be killed.
 """
 
 from ..machines.state_digest import PROMPT_LEVEL
@@ -14,6 +14,7 @@ IDLE_MS = 500  # without a command or an alarm
 SLOT_MS = 50  # between two members, on top of twice the time for which a snapshot stalls one
 MIN_REST_MS = 5000  # between two snapshots of this kind
 REST_FACTOR = 50  # times the duration of the last one, so that they take at most 2 % of the time
+URGENT_REST_MS = 20  # the least, while the member expects to be killed
 BYTES_PER_MS = 256  # the most that they write, on average
 
 
@@ -36,6 +37,12 @@ class IdleSnapshots:
         self._idle_ms = node.now + IDLE_MS
         self._began_ms: "int | None" = None  # while a snapshot of this kind is being saved
         self._rested_ms = 0
+        self._is_urgent = False
+
+    def set_urgent(self, is_urgent: bool) -> None:
+        """Whether to save each change without waiting for a pause, in up to half of the time."""
+        self._is_urgent = is_urgent
+        self._idle_ms = self._rested_ms = 0
 
     @property
     def has_unsaved(self) -> bool:
@@ -48,15 +55,19 @@ class IdleSnapshots:
         if self._began_ms is not None and not scheduler.is_busy:
             lasted_ms = now - self._began_ms
             self._rested_ms = now + max(MIN_REST_MS, REST_FACTOR * lasted_ms, scheduler.size_bytes // BYTES_PER_MS)
+            if self._is_urgent:
+                self._rested_ms = now + max(URGENT_REST_MS, lasted_ms)
             self._began_ms = None
         if self._checksums.has_run:
             self._checksums.has_run = False
             self._changed_index = self._node.log.applied_index
-            self._idle_ms = now + IDLE_MS
+            self._idle_ms = 0 if self._is_urgent else now + IDLE_MS
         if now < self._idle_ms:  # the common case under load
             return self._idle_ms
         if not (self.has_unsaved and self._is_possible() and self._is_harmless()):
             return None
+        if self._is_urgent:
+            return max(now, self._rested_ms)
         slot = self._node.configuration.members.index(self._node.id)
         return max(self._idle_ms, self._rested_ms) + slot * (SLOT_MS + 2 * scheduler.stall_ms)
 

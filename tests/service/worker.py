@@ -230,7 +230,7 @@ class Worker:
         is_parent = self.reloader is None and (self.is_master or other.reloader is self)
         if self.is_guest or is_parent or self.lifecycle.process is None:
             return False
-        return self.is_open and self.process.health.may_own
+        return self.is_open and self.process.health.may_own and not self.process.editions.is_stopping
 
     def log(self, what: str) -> None:
         self.service.log(f"{self} {what}")

@@ -24,12 +24,14 @@ class Editions:
         own: the edition of this process.
         holders: the pids of the processes that kept another edition in force, when this one last looked.
         was_replaced: whether another edition has ever taken the member from this one.
+        is_stopping: whether this process has been told to stop, and so leaves the member to any other.
     """
 
     def __init__(self, own: Edition, roster: Roster, now_s: Callable[[], float]) -> None:
         self.own = own
         self.holders: list[int] = []
         self.was_replaced = False
+        self.is_stopping = False
         self._roster = roster
         self._now_s = now_s
         self._current: Edition | None = None  # that of the last owner that it has seen, or of its successor
@@ -41,6 +43,10 @@ class Editions:
     def is_outdated(self) -> bool:
         """Whether a process with another edition may be able to run a member that fails in this one."""
         return self._another_worked_last or self.was_replaced
+
+    def role(self) -> Role:
+        """Return how this process should be entered in the roster."""
+        return Role.STOPPING if self.is_stopping else self._roster.role()
 
     def is_later_than_owner(self) -> bool:
         """Whether this process has started after the owner. A forked child has the start of its parent."""
@@ -76,6 +82,8 @@ class Editions:
             gives_way = self.was_replaced or self._has_rival(last.edition, present)
         if self._current is not None and self._is_handed_over:
             gives_way = not self._current.matches(self.own)
+        if self.is_stopping:
+            gives_way = any(each.role is not Role.STOPPING for each in self._roster.present())
         return self._has_turn(gives_way=gives_way)
 
     def may_lock_as_guest(self) -> bool:
@@ -86,6 +94,8 @@ class Editions:
         """Whether to ask an owner with another edition for the member."""
         present = self._roster.present()
         self.holders = self._holders_of(running, present)
+        if role is Role.STOPPING:
+            return False
         if role is Role.MASTER and not self._holders_of(self.own, present):
             self.restart_wait()
             return False  # two masters without workers would pass the member back and forth
@@ -114,7 +124,7 @@ class Editions:
             # If this process has new code, any process with the old code holds the edition, even with other settings:
             # rotating a secret changes those.
             is_old = each.edition.matches(edition) or each.edition.code == edition.code != self.own.code
-            if is_old and each.role is not Role.MASTER and not is_reloader:
+            if is_old and each.role is not Role.MASTER and each.role is not Role.STOPPING and not is_reloader:
                 pids.add(each.pid)
         return sorted(pids)
 
@@ -122,5 +132,6 @@ class Editions:
         """Whether a master may be about to replace a worker of the old edition, or a third edition is the latest."""
         if any(each.role is Role.MASTER and each.edition.matches(old) for each in present):
             return True
+        present = [each for each in present if each.role is not Role.STOPPING]
         waiting = [each.edition for each in present if not each.edition.matches(old)]
         return not max([self.own, *waiting]).matches(self.own)

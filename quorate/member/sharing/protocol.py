@@ -50,15 +50,22 @@ class Role(Enum):
     WORKER = "worker"  # keeps its edition in force, except against its own child if it is a reloader
     RELOADED = "reloaded"  # the child of a reloader; it always keeps its edition in force
     MASTER = "master"  # has forked the workers; only they keep the edition in force
+    STOPPING = "stopping"  # has been told to stop, and keeps nothing in force
 
 
 class Presence(NamedTuple):
-    """A process in the `Roster`. `has_left` is set for a last owner whose member has left its cluster."""
+    """A process in the `Roster`.
+
+    Attributes:
+        has_left: set for a last owner whose member has left its cluster.
+        parent: the same for all workers of one server.
+    """
 
     pid: int
     role: Role
     edition: Edition
     has_left: bool = False
+    parent: int = 0
 
 
 @dataclass
@@ -71,6 +78,8 @@ class View:
         edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
         pid: the owner's process id.
         is_guest: whether the owner is a lone guest in dev mode.
+        replaces: the ids of the clusters that `cluster` replaces; known even before that is.
+        is_restarting: see `MemberRuntime`.
         feature_level: read only by processes of release 0.4.
         routes: for each member, its `call_route`, whether it is connected, and its address.
         current_ms: when the state was last known to be up to date.
@@ -90,7 +99,9 @@ class View:
     is_working: bool = False
     failure: str = ""
     has_left: bool = False
+    is_restarting: bool = False
     cluster: int = 0
+    replaces: Sequence[int] = ()
     leader: str | None = None
     encoded_configuration: bytes = b""
     feature_level: int = 0

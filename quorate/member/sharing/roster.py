@@ -25,6 +25,7 @@ from .protocol import Edition, Presence, Role
 
 OWNER = "owner"
 LEFT = "left"
+PARENT_DIGITS = 16  # which tell that field from the random one at the end of an entry
 ADDRESS = "address"  # see `private_place.py`
 OWNER_BYTES = 256  # it is overwritten in place, which needs no free space
 MAX_TRIES = 5
@@ -70,8 +71,9 @@ class FileRoster:
         return self._namespace + self.pid, self._namespace + processes.parent_pid() if is_serving else 0
 
     def enter(self, edition: Edition, role: Role) -> None:
+        parent = self._namespace + (os.getppid() or self.pid)  # it is 0 if the parent is outside the container
         try:
-            entry = self._create(Presence(self.pid, role, edition))
+            entry = self._create(Presence(self.pid, role, edition, parent=parent))
         except OSError as error:
             if is_dir(self._folder.parent) and not isinstance(error, PermissionError):  # else the start says more
                 logger.warning(
@@ -151,6 +153,8 @@ def encode(presence: Presence) -> str:
     """Return the name of an entry."""
     since_ms, code, settings = presence.edition
     name = f"{presence.pid}.{presence.role.value}.{since_ms}.{code.hex()}.{settings.hex()}"
+    if presence.parent:
+        name += f".{presence.parent:0{PARENT_DIGITS}x}"
     return f"{name}.{LEFT}" if presence.has_left else name
 
 
@@ -159,7 +163,8 @@ def decode(text: str) -> Presence | None:
     try:
         pid, role, since_ms, code, settings, *more = text.split(".")
         edition = Edition(int(since_ms), bytes.fromhex(code), bytes.fromhex(settings))
-        return Presence(int(pid), Role(role), edition, has_left=LEFT in more)
+        parent = next((int(field, 16) for field in more if len(field) == PARENT_DIGITS), 0)
+        return Presence(int(pid), Role(role), edition, has_left=LEFT in more, parent=parent)
     except ValueError:
         return None
 
@@ -172,6 +177,13 @@ def is_child_of_reloader() -> bool:
 def is_child_of_master() -> bool:
     """Whether gunicorn's master has forked this process as a worker."""
     return _is_child_of_master
+
+
+def new_workers(max_age_s: float) -> set[int]:
+    """Return the other workers that gunicorn's master has forked lately. They enter the roster after their imports."""
+    is_master = _is_master_forking and not _is_child_of_master
+    is_worker = MASTER_MODULE in sys.modules and not is_master
+    return processes.young_siblings(max_age_s) if is_worker else set()
 
 
 def _is_child_of_uvicorn() -> bool:
