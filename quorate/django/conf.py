@@ -20,6 +20,8 @@ from quorate.member.settings import KEYWORDS, misspelt_variables, settings_from
 from quorate.raft.errors import QuorateError
 from quorate.runtime.settings import Settings
 
+from .roles import is_production_server
+
 KEYS = ["MACHINE", *(keyword.upper() for keyword in KEYWORDS)]
 # Any of these shows that a real cluster was meant, even if the others are missing.
 CLUSTER_KEYS = [
@@ -116,6 +118,11 @@ def _check_may_use_dev_mode() -> None:
         raise ImproperlyConfigured(problems[0])
     if not settings.DEBUG:
         raise NoCluster(f"Quorate has no cluster settings, and DEBUG is off, so there is no dev mode; {CLUSTER_REMEDY}")
+    if is_production_server():
+        raise NoCluster(
+            "Quorate has no cluster settings, and only under runserver does DEBUG give a server dev mode, in which "
+            f"each host has a separate state; {CLUSTER_REMEDY}. To develop with this server, set QUORATE_DEV=1"
+        )
 
 
 def _dev_directory() -> Path:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 from django.core.signals import request_started
 
 from .isolation import isolation
-from .roles import Role, chosen, current
-from .servers import after_serving, before_serving
+from .roles import Role, chosen, current, is_production_server
+from .servers import before_serving
 
 if TYPE_CHECKING:
     from django.core.checks import CheckMessage
@@ -45,6 +45,7 @@ def _create_member() -> Member:
 def assume_role(declare_work: Callable[[Member], None]) -> None:
     """Prepare this process for its role. A server declares its work once all apps are ready, and then starts."""
     role = current()
+    is_production_server()  # it remembers the answer, which only the present call stack gives
     if role is Role.SERVER:
         before_serving(lambda: _serve(declare_work))
     elif role is Role.TEST:
@@ -68,7 +69,6 @@ def _serve(declare_work: Callable[[Member], None]) -> None:
     member = get_member()
     declare_work(member)
     member.start()
-    after_serving(member.close)
 
 
 def _warn_of_unknown_server(sender: type | None, **_: object) -> None:

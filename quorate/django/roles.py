@@ -16,7 +16,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-SERVERS = ("gunicorn", "uvicorn", "daphne", "granian")
+SERVERS = ("gunicorn", "uvicorn", "daphne", "granian", "hypercorn")
 SERVER_COMMANDS = ("runserver", "runserver_plus")
 TEST_RUNNERS = ("_pytest", "unittest.main", "django.test", "daphne.testing")
 TEST_COMMANDS = ("test", "testserver")
@@ -52,6 +52,14 @@ def chosen() -> Role | None:
         return None  # reported with the other settings
 
 
+@cache
+def is_production_server() -> bool:
+    """Whether this process serves requests, as a member or as a guest, and not for `runserver` or a test."""
+    if _at_setup() is Role.TEST or _management_command() is not None:
+        return False
+    return _is_known_server() or chosen() is Role.SERVER
+
+
 def is_called_by(*packages: str) -> bool:
     """Whether one of these packages or modules is on the call stack."""
     prefixes = tuple(f"{package}." for package in packages)
@@ -69,7 +77,7 @@ def _at_setup() -> Role:
         return Role.SERVER if is_serving and chosen() is not Role.GUEST else Role.GUEST
     if role := chosen():
         return role
-    return Role.SERVER if is_called_by(*SERVERS) or _is_uwsgi() else Role.GUEST
+    return Role.SERVER if _is_known_server() else Role.GUEST
 
 
 def _management_command() -> str | None:
@@ -87,9 +95,9 @@ def _runserver_serves_here() -> bool:
     return "--noreload" in sys.argv or is_child_of_reloader()
 
 
-def _is_uwsgi() -> bool:
-    """Look for the module that uWSGI provides: it calls the application from C, and so leaves no frame."""
-    return hasattr(sys.modules.get("uwsgi"), "masterpid")
+def _is_known_server() -> bool:
+    """Look for a server's frames, or for the module that uWSGI provides: it calls the application from C."""
+    return is_called_by(*SERVERS) or hasattr(sys.modules.get("uwsgi"), "masterpid")
 
 
 def _has_test_environment() -> bool:

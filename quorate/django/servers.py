@@ -1,11 +1,10 @@
-"""When a server starts and closes its member.
+"""When a server starts its member.
 
-Neither Django nor the servers offer an app a hook for these moments, so this module wraps three of their methods.
+Neither Django nor gunicorn offers an app a hook for that moment, so this module wraps a method of each.
 """
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from functools import wraps
 from typing import Any
@@ -29,31 +28,6 @@ def before_serving(start: Callable[[], None]) -> None:
             start()
         else:
             _call_after(last, "ready", start)
-
-
-def after_serving(close: Callable[[], None]) -> None:
-    """Call a function as the server stops, if it would skip the exit handlers that let running tasks finish."""
-    if is_called_by("granian"):
-        from multiprocessing.util import Finalize
-
-        Finalize(None, close, exitpriority=0)  # version 2 forks its workers, which end with `os._exit`
-    elif "uvicorn.server" in sys.modules:
-        _close_with_uvicorn(close)
-
-
-def _close_with_uvicorn(close: Callable[[], None]) -> None:
-    """Uvicorn ends by raising SIGTERM again, and Django does not support its lifespan protocol."""
-    import asyncio
-
-    server: Any = sys.modules["uvicorn.server"].Server
-    shutdown = server.shutdown
-
-    @wraps(shutdown)
-    async def shutdown_and_close(*args: Any, **kwargs: Any) -> None:
-        await shutdown(*args, **kwargs)
-        await asyncio.to_thread(close)
-
-    server.shutdown = shutdown_and_close
 
 
 def _call_after(owner: object, name: str, function: Callable[[], None]) -> None:

@@ -12,9 +12,10 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.contract("J1")
 
 GUNICORN = "-m gunicorn mysite.wsgi --no-control-socket --timeout 600 --graceful-timeout 600 --bind 127.0.0.1:{port}"
+GRACEFUL = "--hook-master-start 'unix_signal:15 gracefully_kill_them_all'"
 UWSGI = (
     "-c 'import pyuwsgi; pyuwsgi.run()' --module mysite.wsgi --master --need-app "
-    "--hook-master-start 'unix_signal:15 gracefully_kill_them_all' --http-socket 127.0.0.1:{port}"
+    f"{GRACEFUL} --http-socket 127.0.0.1:{{port}}"
 )
 UVICORN = "-m uvicorn mysite.asgi:application --timeout-worker-healthcheck 60 --port {port}"
 RUNSERVER = "manage.py runserver 127.0.0.1:{port}"
@@ -35,6 +36,9 @@ SERVERS = {
     "uvicorn, reload": f"{UVICORN} --reload",
     "daphne": "-m daphne --port {port} mysite.asgi:application",
     "granian": "-m granian --interface wsgi --port {port} mysite.wsgi:application",
+    "hypercorn, asgi": "-m hypercorn --bind 127.0.0.1:{port} mysite.asgi:application",
+    "uwsgi, gevent": f"{UWSGI} --gevent 10 --gevent-early-monkey-patch",
+    "uwsgi, die-on-term": UWSGI.replace(GRACEFUL, "--die-on-term"),
     "granian, asgi": "-m granian --interface asginl --workers 2 --port {port} mysite.asgi:application",
 }
 
@@ -146,7 +150,7 @@ def test_server_is_live_but_not_ready_while_its_peers_and_its_database_are_down(
 
 @pytest.mark.extended
 def test_liveness_fails_with_the_disk(project):
-    server = project.start(UVICORN)
+    server = project.start(UVICORN, QUORATE_DEV="1")
     until(lambda: server.get("/quorate/readyz").status_code == 200)
 
     resource.prlimit(server.process.pid, resource.RLIMIT_FSIZE, (0, 0))
@@ -164,12 +168,12 @@ def test_liveness_fails_with_the_disk(project):
         ),
     ],
 )
-def test_production_server_without_settings_does_not_start(project, name):
-    project.configure("DEBUG = False")
+def test_production_server_without_settings_does_not_start_even_with_debug(project, name):
     server = project.start(SERVERS[name])
 
     assert server.wait() != 0
-    assert "DEBUG is off, so there is no dev mode; set QUORATE_DISCOVER" in server.log
+    assert "each host has a separate state; set QUORATE_DISCOVER" in server.log
+    assert "set QUORATE_DEV=1" in server.log
     assert not has_data(project)
 
 
@@ -210,7 +214,7 @@ LATER_APP = """
 def test_member_starts_before_all_apps_are_ready_only_if_one_calls_it(project, name):
     project.append("shop/apps.py", LATER_APP)
 
-    assert project.start(SERVERS[name]).get("/sell").text == "2"
+    assert project.start(SERVERS[name], QUORATE_DEV="1").get("/sell").text == "2"
 
 
 FRAGILE = """
@@ -224,7 +228,7 @@ def test_probes_do_not_quote_the_exception_of_a_machine(project):
     project.append("shop/state.py", FRAGILE)
     project.configure('QUORATE["MACHINE"] = "shop.state.Fragile"')
     project.append("mysite/urls.py", 'urlpatterns += [path("pay", lambda request: member.propose(b"4242", 60))]')
-    server = project.start(GUNICORN)
+    server = project.start(GUNICORN, QUORATE_DEV="1")
 
     server.get("/pay")
 
