@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.raft.driver.server import PAUSED
 from quorate.raft.events.observer import Refused
 from quorate.raft.membership import MAX_MEMBERS
 
@@ -33,12 +34,20 @@ REMOVED = "it was removed from the cluster; add it again with `quorate member ad
 RECOVER = "if they are gone for good, run `quorate recover` with the replicas' variables"
 _AWAITS_COMMAND = "it waits for a command: "
 NEEDS_INIT = _AWAITS_COMMAND + (
-    "no replica at {} has a cluster. If the service is new, run `quorate init` once. If it had data, start the "
+    "it finds no cluster at {}. If the service is new, run `quorate init` once. If it had data, start the "
     "replicas with their disks, or run `quorate restore FILE` with a backup"
 )
 CLUSTER_GONE = _AWAITS_COMMAND + (
-    "it has heard of a cluster, but no replica at {} has its data. Start the replicas with their disks, or run "
+    "it has heard of a cluster, but finds no replica at {} with its data. Start the replicas with their disks, or run "
     "`quorate restore FILE` with a backup, or `quorate init --start-over` to give the data up"
+)
+SOME_SILENT = (
+    ". But first see to {}, from which it gets no answer: each may have the cluster, and must be a running replica "
+    "with the same secret and port"
+)
+OTHER_NAME = (
+    "the name {} lists the cluster of the service {}, whose own name does not list this replica. To change the name, "
+    "let both list all replicas until the rollout has ended; otherwise wait for the stale records to expire"
 )
 VOTERS_GONE = _AWAITS_COMMAND + (
     f"no leader is known, and a majority of the voters is gone ({{}}). Start them with their disks; {RECOVER}"
@@ -79,9 +88,9 @@ _FOR_DISCOVERY = {
 }
 
 
-def awaits_command(why_not_ready: str) -> bool:
-    """Whether a replica waits for an operator's command, for which it has to keep running."""
-    return why_not_ready.startswith(_AWAITS_COMMAND)
+def awaits_operator(why_not_ready: str) -> bool:
+    """Whether a replica waits for a command or for more replicas, which must be able to reach it."""
+    return why_not_ready.startswith((_AWAITS_COMMAND, PAUSED))
 
 
 def is_one_off(why_not_ready: str) -> bool:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 NEVER_MS = 1 << 62
 MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; the clients of any more try again
-PAUSED = "writes are paused until {} replicas have a seat, and {} so far; start more replicas"
+PAUSED = "writes are paused"
 _STUCK = "the feature level is too low to serve, and {} keeps it from rising, since {}; see its log"
 
 
@@ -108,13 +108,13 @@ class SharingActor(RaftActor):
         present += sum([now - each.heard_ms <= leader.grace_ms for each in followers])
         if present >= self.min_disks:
             return ""
-        return PAUSED.format(self.min_disks, "1 has" if present == 1 else f"{present} have")
+        return f"{PAUSED} until {self.min_disks} replicas have a seat; start more replicas"
 
     def _settle(self, first: int, answers: "list[object]") -> None:
-        if self._exposed or (self.min_disks > 1 and self._is_exposed(first, len(answers))):
-            self._exposed.append((first, answers))
-        else:
+        if not (self._exposed or (self.min_disks > 1 and self._is_exposed(first, len(answers)))):
             super()._settle(first, answers)
+        elif self._proposals and self._proposals[-1][1] > first:  # or nobody waits for these
+            self._exposed.append((first, answers))
 
     def _is_exposed(self, first: int, count: int) -> bool:
         """Whether these committed entries, which are on this node's disk, may be on fewer than `min_disks`."""

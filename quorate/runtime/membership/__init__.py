@@ -137,7 +137,18 @@ class Membership:
                 return
             discovery.note(heard)
         if heard.header.cluster:
-            self._renewal.meet(heard.header, details or Details())
+            self._renewal.meet(heard.header, details or Details(), may_replace=self._may_replace(heard))
+
+    def _may_replace(self, heard: Heard) -> bool:
+        """Whether another cluster is certainly this service's, and not a copy that was restored from its backup."""
+        if self._discovery is None:
+            return self.joining.peers.get(heard.header.sender) == heard.header.address
+        found = self._discovery.members_found(heard.header.cluster)
+        if not self._parts.actor.hears_leader:
+            return heard.header.sender in found
+        voters = heard.configuration.voters
+        is_mutual = Standing.LISTS_RECEIVER in heard.report.standing
+        return is_mutual and len(found.intersection(voters)) >= majority(len(voters))
 
     @property
     def service(self) -> str:
@@ -155,7 +166,7 @@ class Membership:
             standing |= Standing.MISSES_CLUSTER
         if self._admission.wants_turn:
             standing |= Standing.WANTS_TURN
-        if heard := self._census.latest.get(receiver):
+        if heard := self._census.latest_of_any.get(receiver):
             if Standing.WANTS_TURN in heard.report.standing and self._turns.grant(receiver):
                 standing |= Standing.GIVES_TURN
             if self._discovery is not None and self._discovery.lists(heard.header.address):

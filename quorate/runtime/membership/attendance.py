@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 
 from quorate.actors.log import logger
+from quorate.raft.driver.server import PAUSED
 from quorate.raft.quorum import majority
 from quorate.transport_zmq.sockets.address import is_board
 from quorate.transport_zmq.wire.reports import Standing
@@ -60,7 +61,7 @@ class Attendance:
         leader = self._actor.leader
         answer = self._census.answers.get(leader or "")
         if answer is not None and Standing.PAUSED in answer.report.standing:
-            return f"writes are paused, since {leader} leads too few replicas; start more"
+            return f"{PAUSED}, since {leader} leads too few replicas; start more"
         return self._actor.why_paused()
 
     @property

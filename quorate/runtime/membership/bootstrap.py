@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from quorate.actors.log import logger
 from quorate.raft.membership import Configuration
-from quorate.runtime.advice import CLUSTER_GONE, NEEDS_INIT
+from quorate.runtime.advice import CLUSTER_GONE, NEEDS_INIT, SOME_SILENT
 from quorate.transport_zmq.wire.reports import Standing
 
 from .census import Census
@@ -99,7 +99,10 @@ class Bootstrap:
             self._progress.note_obstacle(obstacle)
             return
         advice = CLUSTER_GONE if self._is_cluster_missed else NEEDS_INIT
-        self._progress.note_obstacle(advice.format(self._settings.discover.host), NOTICE_TIMEOUTS)
+        obstacle = advice.format(self._settings.discover.host)
+        if silent := discovery.silent:
+            obstacle += SOME_SILENT.format(", ".join(silent))
+        self._progress.note_obstacle(obstacle, NOTICE_TIMEOUTS)
 
     def bootstrap_alone(self, why: str) -> None:
         """Make this member the only voter of a new cluster, which the others then join."""

@@ -43,6 +43,7 @@ class Census:
         answers: each peer's latest answer.
         surveyed: the latest answer to `survey` from each address.
         latest: each peer's latest report of any kind, unless it has another cluster.
+        latest_of_any: likewise, whatever its cluster.
         seen_s: since when each peer has been seen with a cluster id, and has not answered `ask`.
         holder: a peer that has shown a committed cluster id since this member started, or "".
     """
@@ -58,7 +59,6 @@ class Census:
         self._standing = standing
         self._details = details
         self._reader_s = READER_TIMEOUTS * settings.election_timeout_ms / 1000
-        self._readers: dict[str, float] = {}  # until when each peer gets details
         self._now_s = parts.loop.now_s
         self._transport = parts.forwarding.transport
         self._interval_s = settings.election_timeout_ms / 1000 / QUESTIONS_PER_TIMEOUT
@@ -71,6 +71,7 @@ class Census:
         self.answers: dict[str, Heard] = {}
         self.surveyed: dict[str, Heard] = {}
         self.latest: dict[str, Heard] = {}
+        self.latest_of_any: dict[str, Heard] = {}
         self.seen_s: dict[str, float] = {}
         self.holder = ""
 
@@ -110,12 +111,12 @@ class Census:
     def receive(self, header: Header, report: Report) -> None:
         """Record a report, and answer it if it is a question."""
         sender = header.sender
-        is_reader = Standing.READS_DETAILS in report.standing
-        _put(self._readers, sender, self._now_s() + is_reader * self._reader_s, 2 * MAX_PEERS)
+        received = Heard(header, report, self._now_s())
+        _put(self.latest_of_any, sender, received, 2 * MAX_PEERS)
         if header.cluster and not self._settings.discover:  # with a name, `Discovery` knows whose cluster it is
             self.holder = sender
         if header.cluster in (0, self._actor.cluster):
-            _put(self.latest, sender, Heard(header, report, self._now_s()), MAX_PEERS)
+            _put(self.latest, sender, received, MAX_PEERS)
         if report.nonce in self._questions:  # an answer, or this member's own question
             asked_s, address = self._questions.pop(report.nonce)
             heard = Heard(header, report, asked_s)
@@ -143,8 +144,14 @@ class Census:
             reason=actor.yield_reason,
             nonce=nonce,
             standing=self._standing(member) | Standing.READS_DETAILS,
-            details=self._details() if self._now_s() < self._readers.get(member, 0) else None,
+            details=self._details() if self._reads_details(member) else None,
         )
+
+    def _reads_details(self, member: str) -> bool:
+        heard = self.latest_of_any.get(member)
+        if heard is None or self._now_s() >= heard.at_s + self._reader_s:
+            return False
+        return Standing.READS_DETAILS in heard.report.standing
 
 
 def _put[K, V](recent: dict[K, V], key: K, value: V, limit: int) -> None:

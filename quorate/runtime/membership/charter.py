@@ -39,15 +39,18 @@ class Pledge(NamedTuple):
     Attributes:
         founders: the incarnation and address of the replica that starts the cluster, and then those of all charters
             that this one has overruled. Any of them may have started one.
+        overruled: the ids of those charters.
     """
 
     charter: int = 0
     founders: tuple[tuple[int, str], ...] = ()
+    overruled: tuple[int, ...] = ()
 
     @classmethod
     def decode(cls, fields: Any) -> Pledge:
-        charter, founders = fields
-        return cls(int(charter), tuple((int(incarnation), str(address)) for incarnation, address in founders))
+        charter, founders, overruled = fields
+        checked = tuple((int(incarnation), str(address)) for incarnation, address in founders)
+        return cls(int(charter), checked, tuple(map(int, overruled)))
 
 
 class Order(NamedTuple):

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from quorate.raft.membership import MAX_MEMBERS, Configuration
 from quorate.raft.quorum import majority
-from quorate.runtime.advice import TOO_MANY_REPLICAS
+from quorate.runtime.advice import OTHER_NAME, TOO_MANY_REPLICAS
 from quorate.runtime.client_addresses import ANY_HOST
 from quorate.runtime.ports import Resolver
 from quorate.transport_zmq.sockets.address import Address
@@ -83,11 +83,17 @@ class Discovery:
             return True
         if details is not None and details.service and Standing.LISTS_RECEIVER not in heard.report.standing:
             return False
-        if not heard.configuration.cluster:
-            return True
+        return not heard.configuration.cluster or self._lists_majority(heard)
+
+    def members_found(self, cluster: int) -> set[str]:
+        """Return the members of a cluster that answer at an address of the last lookup."""
+        listed = [heard.header for address, heard in self._recent().items() if self.lists(address)]
+        return {each.sender for each in listed if each.cluster == cluster}
+
+    def _lists_majority(self, heard: Heard) -> bool:
+        """Whether the name lists a majority of the voters of a member's cluster."""
         voters = heard.configuration.voters
-        found = {each.header.sender for each in self._recent().values() if each.header.cluster == cluster}
-        return len(found.intersection(voters)) >= majority(len(voters))
+        return len(self.members_found(heard.header.cluster).intersection(voters)) >= majority(len(voters))
 
     def note(self, heard: Heard) -> None:
         """Take note of a report from a replica of this service."""
@@ -145,8 +151,22 @@ class Discovery:
         )
 
     def why_not_eligible(self) -> str:
-        """Return why `quorate init` would not find this replica, or ""."""
+        """Return what is wrong with the name, so that `quorate init` could not use this replica; or ""."""
+        for heard in self._recent().values():
+            if (
+                heard.report.details
+                and heard.header.cluster
+                and self._lists_majority(heard)
+                and not self.is_ours(heard)
+            ):
+                return OTHER_NAME.format(self.name, heard.report.details.service)
         return self.why_not_found() or ("" if self.is_listed else self._unlisted)
+
+    @property
+    def silent(self) -> list[str]:
+        """The addresses that have not answered recently."""
+        recent = self._recent()
+        return [address for address in self._addresses if address not in recent]
 
     @property
     def _unlisted(self) -> str:
@@ -187,8 +207,7 @@ class Discovery:
         wanted = self._settings.replicas
         if problem := self.why_not_found():
             return problem
-        silent = [address for address in self._addresses if address not in self._recent()]
-        if silent:
+        if silent := self.silent:
             return (
                 f"it bootstraps a cluster only when all addresses of {name} answer, but {', '.join(silent)} did not; "
                 "each must be a replica with the same secret and port, and a name of its own"

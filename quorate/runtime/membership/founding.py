@@ -21,13 +21,15 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from quorate.actors.runtime.loop import Tasks
+from quorate.actors.storage.ownership import REPLACED
 from quorate.raft.errors import QuorateError
 from quorate.raft.membership import MAX_MEMBERS
 from quorate.raft.quorum import majority
-from quorate.runtime.advice import TOO_MANY_REPLICAS
+from quorate.runtime.advice import OTHER_NAME, TOO_MANY_REPLICAS
 from quorate.runtime.ports import Resolver, Source
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.wire.reports import MAX_REPLACED
@@ -194,11 +196,12 @@ class Founding:
     async def _plan(self, goal: Goal) -> Plan:
         while True:
             await self._look_up()
-            replicas, silent = await self._survey()
+            replicas, silent, strangers = await self._survey()
             _check_may_start(goal, replicas)
-            obstacle = self._why_not_yet(goal, replicas, silent)
+            obstacle = _why_not_ours(strangers, self._name) or self._why_not_yet(goal, replicas, silent)
             if not obstacle and self._loop.now_s() >= self._grown_s + self._settle_s:
-                return Plan(goal, _choose_founder(goal, replicas), replicas, silent)
+                gone = dict.fromkeys(_missing_founders(replicas), "an earlier command may have started a cluster there")
+                return Plan(goal, _choose_founder(goal, replicas), replicas, gone | silent)
             if obstacle:
                 await self._wait(obstacle)
             else:
@@ -217,15 +220,17 @@ class Founding:
                 self._addresses.append(address)
                 self._grown_s = self._loop.now_s()
 
-    async def _survey(self) -> tuple[dict[str, Description], dict[str, str]]:
-        """Return this service's replicas by address, and why each of the remaining addresses has not answered."""
+    async def _survey(self) -> tuple[dict[str, Description], dict[str, str], list[Description]]:
+        """Return this service's replicas by address, why other addresses are silent, and other services' replicas."""
         outcomes = await self._ask_all({address: {"kind": DESCRIBE} for address in self._addresses})
         replicas: dict[str, Description] = {}
         silent = {}
+        strangers = []
         for address, outcome in outcomes.items():
             if isinstance(outcome, str):
                 silent[address] = outcome
             elif outcome.service != self._name and self._service is not None:
+                strangers.append(outcome)
                 if outcome.service in ("", self._service.host):  # its own lookups have not succeeded yet
                     silent[address] = f"{outcome.name} does not find itself at {self._name}"
             elif all(outcome.incarnation != each.incarnation for each in replicas.values()):  # it may have two families
@@ -233,7 +238,7 @@ class Founding:
         if any(":" not in Address.parse(address).host for address in replicas):
             # The name lists each replica in both families, and replicas prefer IPv4.
             silent = {address: why for address, why in silent.items() if ":" not in Address.parse(address).host}
-        return replicas, silent
+        return replicas, silent, strangers
 
     def _why_not_yet(self, goal: Goal, replicas: dict[str, Description], silent: dict[str, str]) -> str:
         """Return what the command has to wait for, or ""."""
@@ -249,14 +254,16 @@ class Founding:
             return f"{name} lists only replicas of another service; check that QUORATE_DISCOVER is the replicas' own"
         if busy := [each.name for each in replicas.values() if each.is_busy]:
             return f"{', '.join(busy)} is stopping or restarting"
-        present = {each.incarnation for each in replicas.values()}
-        missing = {at for each in replicas.values() for id, at in _open_founders(each) if id not in present}
-        if missing and (goal is Goal.INIT or self._loop.now_s() + self._settle_s < self._until_s):
-            self._addresses += [] if goal is not Goal.INIT else sorted(missing - {*self._addresses})
+        missing = _missing_founders(replicas)
+        if missing and goal is Goal.INIT:
+            self._addresses += [address for address in missing if address not in self._addresses]
             return (
-                f"an earlier command may have started a cluster at {', '.join(sorted(missing))}, where its replica no "
-                "longer answers; start it, or if it is gone for good, run `quorate init --start-over`"
+                f"an earlier command may have started a cluster at {', '.join(missing)}, where its replica no longer "
+                "answers; start it, or if it is gone for good, run `quorate init --start-over`"
             )
+        restarting = [address for address in missing if address in silent]
+        if restarting and self._loop.now_s() + self._settle_s < self._until_s:
+            return f"an earlier command may still be starting a cluster at {', '.join(restarting)}"
         return _why_not_recover(replicas) if goal is Goal.RECOVER else _why_not_start(goal, replicas, name)
 
     # Steps 2 and 3
@@ -267,7 +274,8 @@ class Founding:
         founder = replicas[plan.founder]
         overruled = [each for replica in replicas.values() for each in _open_founders(replica)]
         founders = tuple(dict.fromkeys([(founder.incarnation, plan.founder), *overruled]))[:MAX_MEMBERS]
-        pledge = Pledge(1 + self._random_bits(63), founders)
+        earlier = [(each.pledge.charter, *each.pledge.overruled) for each in replicas.values() if _open_founders(each)]
+        pledge = Pledge(1 + self._random_bits(63), founders, tuple(dict.fromkeys(chain(*earlier)))[:MAX_REPLACED])
 
         def request(kind: str, replica: Description, **fields: Any) -> dict[str, Any]:
             return {"kind": kind, "pledge": pledge, "version": replica.version, **fields}
@@ -308,13 +316,18 @@ class Founding:
     async def _await_cluster(self, plan: Plan, charter: int) -> str:
         founder = plan.replicas[plan.founder]
         wanted = min(len(plan.replicas), founder.seats)
+        if wanted < majority(founder.seats):
+            wanted = 1  # the others get their seats once there are enough of them
         while True:
             outcomes = await self._ask_all({address: {"kind": DESCRIBE} for address in plan.replicas})
             own = outcomes[plan.founder]
             if isinstance(own, str) or own.is_busy:
                 obstacle = f"{founder.name} is still starting the cluster, and needs no further command; see its log"
             elif own.failure and own.pledge.charter == charter:
-                raise FoundingFailed(f"nothing was changed: {founder.name} cannot start the cluster: {own.failure}")
+                raise FoundingFailed(
+                    f"nothing was changed: {founder.name} cannot start the cluster: {own.failure}. If the cause lies "
+                    "with that replica, stop it, and run the command again"
+                )
             elif own.lineage.charter != charter:
                 raise FoundingFailed(f"the new cluster of {founder.name} is gone again; see its log")
             elif not own.is_live or len(own.voters) != 1 or len(own.voters[0]) < wanted:
@@ -377,8 +390,30 @@ def _check_may_start(goal: Goal, replicas: dict[str, Description]) -> None:
             )
 
 
+def _why_not_ours(strangers: list[Description], name: str) -> str:
+    """Return a warning if the name lists a whole cluster of another service, which may be this one's former name."""
+    present = {each.incarnation for each in strangers}
+    for each in strangers:
+        if each.has_data and _has_majority(each, present):
+            return OTHER_NAME.format(name, each.service or "with a list of peers")
+    return ""
+
+
+def _has_majority(replica: Description, present: set[int]) -> bool:
+    return all(len(present.intersection(voters)) >= majority(len(voters)) for voters in replica.voters)
+
+
+def _missing_founders(replicas: dict[str, Description]) -> list[str]:
+    """Return the addresses of the replicas that may have started a cluster, and do not answer."""
+    present = {each.incarnation for each in replicas.values()}
+    return sorted({at for each in replicas.values() for id, at in _open_founders(each) if id not in present})
+
+
 def _why_not_start(goal: Goal, replicas: dict[str, Description], name: object) -> str:
     seats = max(each.seats for each in replicas.values())
+    for each in replicas.values():
+        if each.secret_problem:
+            raise FoundingFailed(f"nothing was changed: {each.name} refuses to start a cluster: {each.secret_problem}")
     if len(replicas) > MAX_MEMBERS:
         return f"{name} lists {len(replicas)} replicas, and {TOO_MANY_REPLICAS}"
     if len(replicas) < seats:
@@ -393,10 +428,10 @@ def _why_not_recover(replicas: dict[str, Description]) -> str:
     if not survivor.has_data:
         raise FoundingFailed(
             "nothing was changed: no replica has any data; run `quorate restore FILE` to start from a backup, or "
-            "`quorate init --start-over` to start empty"
+            "`quorate init --start-over` to start empty. After an earlier recovery, `quorate backup` can also read the "
+            f"folder {REPLACED}… in a replica's data directory"
         )
-    present = {each.incarnation for each in replicas.values()}
-    if all(len(present.intersection(voters)) >= majority(len(voters)) for voters in survivor.voters):
+    if _has_majority(survivor, {each.incarnation for each in replicas.values()}):
         return "a majority of the voters answers, so they need no recovery; if they elect no leader, see their logs"
     return ""
 
@@ -424,7 +459,7 @@ def _replaced_ids(replicas: Iterable[Description], cluster: int) -> list[int]:
     """Return the ids of all clusters that exist or may, the most recent first."""
     replicas = list(replicas)
     ids = [cluster, *(each.clusters[0] for each in replicas), *(each.pledge.charter for each in replicas)]
-    ids += [id for each in replicas for id in each.known_ids]
+    ids += [id for each in replicas for id in (*each.known_ids, *each.pledge.overruled)]
     return [id for id in dict.fromkeys(ids) if id][:MAX_REPLACED]
 
 

@@ -15,6 +15,7 @@ from .census import Census, Heard
 from .origin import Parts
 
 GRACE_TIMEOUTS = 2  # without a leader, and without a voter's answer
+DOUBT_TIMEOUTS = 10  # likewise, if the members know different voters
 RELOG_S = 600
 
 
@@ -31,6 +32,7 @@ class Outage:
         self._actor = parts.actor
         self._census = census
         self._now_s = parts.loop.now_s
+        self._doubt_s = DOUBT_TIMEOUTS * parts.settings.election_timeout_ms / 1000
         self._grace_s = GRACE_TIMEOUTS * parts.settings.election_timeout_ms / 1000
         self._calm_s = self._now_s()  # when it last knew of a leader, or of no cluster
         self._log_at_s = 0.0
@@ -50,10 +52,10 @@ class Outage:
         for id in actor.configuration.members:
             if id != self._name:
                 self._census.ask(id)
-        # Members may know different configurations, and any of them may yet elect a leader.
+        # A configuration whose majority is present may yet elect a leader, or may be out of date.
         missing = [self._missing(each, answers) for each in known]
-        is_lost = all(missing) and now_s >= self._calm_s + self._grace_s
-        self.problem = VOTERS_GONE.format(", ".join(missing[0])) if is_lost else ""
+        is_lost = any(missing) and now_s >= self._calm_s + (self._grace_s if all(missing) else self._doubt_s)
+        self.problem = VOTERS_GONE.format(", ".join(next(filter(None, missing)))) if is_lost else ""
         if is_lost and now_s >= self._log_at_s:
             self._log_at_s = now_s + RELOG_S
             logger.error("{}: {}", self._name, self.problem)

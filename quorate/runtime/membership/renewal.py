@@ -41,6 +41,7 @@ class Description(NamedTuple):
         is_live: whether it leads, or follows a leader.
         is_automatic: whether it would bootstrap a cluster without a command.
         is_busy: whether it is about to stop, or to renew its directory.
+        secret_problem: why no new cluster may use its secret, or "".
         failure: why it could not start the cluster of its pledge, or "".
     """
 
@@ -57,6 +58,7 @@ class Description(NamedTuple):
     is_live: bool
     is_automatic: bool
     is_busy: bool
+    secret_problem: str
     failure: str
 
     @property
@@ -143,8 +145,8 @@ class Renewal:
             self.must_restart = True
             self._actor.actor_ref.stop(block=False)
 
-    def meet(self, header: Header, details: Details) -> None:
-        """Take note of a member of this replica's service that has a cluster."""
+    def meet(self, header: Header, details: Details, *, may_replace: bool) -> None:
+        """Take note of a member of this replica's service that has a cluster, which `may_replace` this one's."""
         actor = self._actor
         record = self.record
         if record.order is not None:
@@ -153,7 +155,8 @@ class Renewal:
         own = actor.cluster or actor.configuration.cluster
         has_state = bool(actor.configuration.members) or self.must_bootstrap
         if has_state and own != theirs.cluster and {own, self.lineage.charter} & {*theirs.replaces}:
-            self._retire(header.sender, theirs)
+            if may_replace:
+                self._retire(header.sender, theirs)
         elif own == theirs.cluster and theirs.charter:
             self._update(record._replace(met=own, lineage=theirs))
         elif own in (0, theirs.cluster) and theirs.cluster not in record.lineage.replaces:
@@ -231,6 +234,7 @@ class Renewal:
             is_live=actor.hears_leader,
             is_automatic=self._settings.may_bootstrap,
             is_busy=self.record.order is not None or self._is_stopping(),
+            secret_problem=self._parts.why_not_bootstrap(),
             failure=self.record.failure,
         )
 

@@ -88,7 +88,8 @@ class Seats:
             return False  # a successor is still joining, or catching up
         if self._intent(member) is Intent.DRAINING:
             return True
-        return self._is_majority([id for id in configuration.voters if self._is_staying(id)]) or not self._heir()
+        staying = [id for id in configuration.voters if self._is_staying(id)]
+        return self._is_majority(staying) or not any(map(self._may_inherit, configuration.voters))
 
     @property
     def expects_joiner(self) -> bool:
@@ -149,7 +150,10 @@ class Seats:
         ranked = sorted(voters, key=lambda id: (id not in going, id == self._settings.name, -self._silence_s(id)))
         if len(voters) > wanted:
             return [Change(id, LEARNER) for id in ranked[: len(voters) - wanted]]
-        return [Change(id, VOTER) for id in self.candidates()[:vacant]]
+        successors = self.candidates()[:vacant]
+        if not going and len(voters) + len(successors) < majority(wanted):
+            return []  # writes would stay paused, and the cluster would depend on more replicas
+        return [Change(id, VOTER) for id in successors]
 
     def _shrink(self) -> list[Change]:
         """Return the change that leaves a single voter, if those that are leaving would end the majority."""
@@ -165,10 +169,15 @@ class Seats:
     def _heir(self) -> str:
         """Return the voter that should keep its seat in a shrink, or "" if none stays."""
         name = self._settings.name
-        staying = [id for id in self._actor.configuration.voters if self._is_staying(id) and not self._is_stopping(id)]
-        # Release 0.4 would acknowledge writes on one disk.
+        staying = [id for id in self._actor.configuration.voters if self._is_staying(id) and self._may_inherit(id)]
         able = [id for id in staying if id == name or self._said(id, Standing.READS_DETAILS)]
         return min(able, key=lambda id: (self._actor.has_other_code(id), id != name), default="")
+
+    def _may_inherit(self, voter: str) -> bool:
+        """Whether a voter is not known to be unfit as the heir. It may be passing to another worker just now."""
+        heard = self._census.latest.get(voter)
+        is_old = heard is not None and Standing.READS_DETAILS not in heard.report.standing  # it would answer at once
+        return not (is_old or self._is_stopping(voter) or self._is_gone(voter))
 
     def _is_majority(self, voters: list[str]) -> bool:
         return len(voters) >= majority(len(self._actor.configuration.voters))
