@@ -19,6 +19,7 @@ MEMBER = (
     "quorate/member/sharing/health.py",
     "quorate/member/sharing/owner.py",
     "quorate/member/sharing/process.py",
+    "quorate/member/sharing/states.py",
     "quorate/member/ticks/*.py",
     "quorate/typed/releases/*.py",
 )

@@ -156,6 +156,7 @@ class SessionClient:
         self._session: _Session | None = None
         self._opening = client.loop.lock()
         self._now_s = client.loop.now_s
+        self._is_abandoned = False
 
     def call(self, command: bytes, timeout: float) -> Any:
         """Apply a command exactly once, and return the state machine's result.
@@ -204,7 +205,7 @@ class SessionClient:
         assert self._submit is not None
         outcome = self._client.loop.future()
         message = Propose(in_session(session.id, sequence, session.lowest, command), outcome.answer)
-        if not self._submit([message]):
+        if self._is_abandoned or not self._submit([message]):
             return None
         try:
             reply: Reply = await self._client.loop.outcome(outcome, deadline.left_s)
@@ -227,6 +228,13 @@ class SessionClient:
         """
         session, self._session = self._session, None
         return None if session is None or session.expired else session.id
+
+    def abandon(self) -> None:
+        """Send nothing more, not even a retry: the cluster was replaced, and a session's id may be another client's.
+
+        A pending command fails, with `OutcomeUnknown` if it has been sent. Do not start any further command.
+        """
+        self._is_abandoned = True
 
     def start(self, command: bytes, timeout: float, submit: Callable[[Propose], bool], done: Done) -> bool:
         """Like `ask`, but callback-based: a coroutine is started only if the first attempt fails.
@@ -372,12 +380,18 @@ class SessionClient:
         """
         is_late = refusal is not None and deadline.left_s < MAX_BACK_OFF_S
         try:
-            reply: Reply = await self._client.ask(partial(Propose, data), deadline, **how)
+            reply: Reply = await self._client.ask(partial(self._attempt, data, deadline), deadline, **how)
         except Unavailable:
             if refusal is not None and is_late:
                 raise refusal from None
             raise
         return reply
+
+    def _attempt(self, data: bytes, deadline: Deadline, done: Done) -> Propose:
+        if self._is_abandoned:
+            advice = "it has been replaced by a new cluster, so try again"
+            raise Unavailable("the cluster did not accept the request", deadline.timeout_s, {}, advice)
+        return Propose(data, done)
 
     async def _call(
         self, session: _Session, sequence: int, command: bytes, deadline: Deadline, reply: Reply | None

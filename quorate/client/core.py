@@ -6,7 +6,7 @@ the cluster's state machine or runs beside it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Generic, TypeVar
@@ -17,7 +17,7 @@ from quorate.actors.client.deadline import SOON_S, Deadline, Pause
 from quorate.actors.client.requester import Requester, attempt_timeout_s
 from quorate.actors.client.session_client import SessionClient
 from quorate.actors.client.stale_read import StaleRead
-from quorate.actors.errors import NodeStopped, ResultNotKept, TookEffect
+from quorate.actors.errors import Compacted, NodeStopped, ResultNotKept, TookEffect
 from quorate.actors.runtime.loop import Stop, TimedOut
 from quorate.raft.changes import Change
 from quorate.raft.driver.requests import LINEARIZABLE, STALE, ChangeMembership, Propose, Read, TransferLeadership
@@ -48,11 +48,27 @@ class EndpointStatus:
     problem: str | None
 
 
+class Era:
+    """A core's time with one cluster. Only that of an embedded member ends, when a command replaces its cluster.
+
+    The next cluster may have an older state, and may issue the same ids again. So no lease, claim or revision carries
+    over. Any thread may use this.
+
+    Attributes:
+        listeners: called on the core's loop when it ends. They must not block.
+    """
+
+    def __init__(self) -> None:
+        self.is_over = False
+        self.listeners: dict[Callable[[], object], None] = {}
+
+
 class Core(Generic[L]):  # noqa: UP046 (a type parameter cannot be declared covariant)
     """The primitive requests that every call is built on. Use it only on the event loop of its links.
 
     Attributes:
         session: None until the first command needs it.
+        era: its time with the present cluster.
     """
 
     def __init__(self, links: L) -> None:
@@ -62,6 +78,7 @@ class Core(Generic[L]):  # noqa: UP046 (a type parameter cannot be declared cova
         self.now_s = self.loop.now_s
         self.requester = Requester(links.members, links.submit, links.leadership)
         self.session: SessionClient | None = None
+        self.era = Era()
         self._machine: Recipient | None = None
         self._store: Recipient | None = None
 
@@ -83,6 +100,19 @@ class Core(Generic[L]):  # noqa: UP046 (a type parameter cannot be declared cova
         Closing the session is best effort: if the cluster misses the message, the session expires.
         """
         self.links.close(None if self.session is None else self.session.leave())
+
+    def forget_cluster(self) -> None:
+        """Begin a new `Era`. Call this before any request can reach the cluster that has replaced the last one."""
+        if self.session is not None:
+            self.session.abandon()
+        self.session = None
+        self._machine = None
+        self._store = None
+        ended = self.era
+        self.era = Era()
+        ended.is_over = True
+        for listener in ended.listeners.copy():
+            listener()
 
     # Data
 
@@ -170,13 +200,14 @@ class Core(Generic[L]):  # noqa: UP046 (a type parameter cannot be declared cova
         return self.new_waiter(await self.links.find_machine(deadline))
 
     async def store_waiter(self, deadline: Deadline) -> Waiter:
-        """Return a waiter, which sends blocking queries to the store."""
-        return self.new_waiter((await self.route(StoreBytes(), deadline))[1])
+        """Return a waiter, which sends blocking queries to the store. It raises `Compacted` once this `Era` is over."""
+        _, store = await self.route(StoreBytes(), deadline)
+        return self.new_waiter(store, partial(self._submit_in, self.era))
 
-    def new_waiter(self, recipient: Recipient | None = None) -> Waiter:
+    def new_waiter(self, recipient: Recipient | None = None, submit: Callable[[str, Any], Any] | None = None) -> Waiter:
         """Return a waiter for a recipient, or one that will `take_over` from another waiter."""
         links, (_, decode, is_machine) = self.links, recipient or Recipient(bytes, bytes)
-        return Waiter(links.members, links.submit, links.leadership, decode, not is_machine)
+        return Waiter(links.members, submit or links.submit, links.leadership, decode, not is_machine)
 
     async def route(self, request: Any, deadline: Deadline) -> tuple[Any, Recipient]:
         """Wait until the cluster is known to have a request's recipient. Return what to send, and that recipient."""
@@ -221,6 +252,11 @@ class Core(Generic[L]):  # noqa: UP046 (a type parameter cannot be declared cova
             await self.loop.sleep(pause.take_s())
 
     # Internals
+
+    def _submit_in(self, era: Era, member: str, request: Any) -> Any:
+        if era.is_over:
+            raise Compacted.received("the cluster was replaced", {"revision": 0, "first": 0})
+        return self.links.submit(member, request)
 
     def _routed(self, request: Any) -> tuple[Any, Recipient] | None:
         """Return the result of `route`, or None if that would have to ask the cluster."""

@@ -24,6 +24,7 @@ def settle(switch_interval_us: int = 0) -> None:
     """
     faulthandler.enable()  # dump all thread stacks to stderr if the interpreter or a library crashes
     sys.setswitchinterval((switch_interval_us or SWITCH_US) / 1e6)
+    gc.unfreeze()  # the state of an earlier run of the member is garbage
     gc.collect()
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS, OLD_COLLECTIONS, OLD_COLLECTIONS)

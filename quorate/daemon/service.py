@@ -20,6 +20,7 @@ from quorate.raft.errors import PortableError, RaftError
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.assembly import assemble
 from quorate.runtime.errors import CANNOT_LISTEN, FAILED, STOPPED, UNUSABLE_DIRECTORY, WRONG_SETTINGS, SettingsError
+from quorate.runtime.keys import MemberKeys
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.options import AUTO
 from quorate.runtime.settings import Settings
@@ -52,6 +53,8 @@ class Service:
         self.settings = settings
         self._over = Event()  # shutdown was requested, or the node has stopped
         self._signal = ""
+        self._handles_signals = False
+        self._keys: MemberKeys | None = None  # None between two runs of the member; the next one reads them anyway
         self._log: ProcessLog | None = None
 
     def run(self, log: ProcessLog | None = None) -> int:
@@ -65,6 +68,13 @@ class Service:
         """
         self._log = log
         signals.prepare()
+        code = None
+        while code is None:
+            code = self._run_member()
+        return code
+
+    def _run_member(self) -> int | None:
+        """Run the member once; return the exit code, or None if it must start again with other data."""
         member = self._started()
         try:
             with COLLECTOR.watching(lambda: [member.node.machine, member.node.store]):
@@ -73,13 +83,21 @@ class Service:
             member.write_crash_dump()
             raise
 
-    def _served(self, member: MemberRuntime) -> int:
+    def _served(self, member: MemberRuntime) -> int | None:
         process.settle(self.settings.switch_interval_us)
         member.diagnostics.watch_loop()
-        signals.listen(self._request_shutdown, member.keys.reload)
+        self._keys = member.keys
+        if not self._handles_signals:  # only once, or a second signal would count as the first
+            self._handles_signals = True
+            signals.listen(self._request_shutdown, self._reload_keys)
         watcher = gevent.spawn(self._report_when_ready, member)
         self._over.wait()
         watcher.kill()
+        if member.is_restarting and not self._signal:
+            self._over.clear()
+            self._keys = None
+            member.close()
+            return None if member.failure is None else self._closed(member)
         if member.failure is None:
             self._announce_shutdown()
         run(member.shut_down())
@@ -115,6 +133,10 @@ class Service:
         status = why_not or "serving"
         systemd.notify(status, systemd.READY)
         logger.info("ready: {}", status)
+
+    def _reload_keys(self) -> None:
+        if self._keys is not None:
+            self._keys.reload()
 
     # Shutdown
 

@@ -37,6 +37,8 @@ STOP_S = 5.0  # how long closing the member waits for running callbacks
 
 UNCHANGED = object()
 
+Version = tuple[int, int]  # of the state: the cluster's id, and the applied index
+
 
 class Subscription:
     """A query with its arguments, and the function that receives its answers.
@@ -65,14 +67,13 @@ class ChangeSignal:
     def __init__(self, process: Process) -> None:
         self.is_over = False
         self._process = process
-        # The applied index; None until the member has caught up, which keeps callbacks from seeing old states during
-        # the replay of the log.
-        self._version: int | None = None
+        # None until the member has caught up, which keeps callbacks from seeing old states during the log's replay.
+        self._version: Version | None = None
         self._changed = Event()
         self._ended = Event()
         process.moved.add(self._follow_process)
 
-    def wait(self, seen: int | None, pause_s: float) -> int | None:
+    def wait(self, seen: Version | None, pause_s: float) -> Version | None:
         """Pause, then wait for a version of the state other than `seen`, or for the run to end; return the version."""
         self._ended.wait(pause_s)
         self._look()  # nothing has listened to the batches during the pause
@@ -96,8 +97,9 @@ class ChangeSignal:
         """Publish a new version, and stop listening to batches until a subscription waits again."""
         node = self._process.node
         has_caught_up = node.has_replayed and node.current_ms is not None
-        if has_caught_up and node.applied_index not in (0, self._version):
-            self._version = node.applied_index
+        version = (node.cluster, node.applied_index)
+        if has_caught_up and node.applied_index and version != self._version:
+            self._version = version
             node.signals.batch.discard(self._look)
             self._notify()
 
@@ -115,7 +117,7 @@ class Follower:
     def __init__(self, subscription: Subscription, signal: ChangeSignal) -> None:
         self._subscription = subscription
         self._signal = signal
-        self._seen: int | None = None  # the version of the state that the query last ran on
+        self._seen: Version | None = None  # the version of the state that the query last ran on
         self._pause_s = 0.0
         self._answer: object = UNCHANGED  # the last one, still encoded, so the callback cannot have changed it
         self._problem = ""  # the query's last error, which is logged only once

@@ -95,6 +95,14 @@ class MemberLinks(RemoteLinks):
             self._actor.signals.batch.add(self._follow_node)
         self._wake()
 
+    def forget_cluster(self) -> None:
+        """Wait for no index of a cluster that has been replaced. This replica will never apply them."""
+        self._forwarding.answered_index = 0
+        self._forwarding.disconnect("the cluster was replaced")
+        while self._unapplied:
+            _, _, callback = self._unapplied.popleft()
+            callback(is_applied=False)
+
     def _note_failure(self) -> None:
         self.has_failed = self._failure() is not None
 

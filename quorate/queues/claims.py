@@ -60,10 +60,13 @@ class Claim:
     is_in_doubt: bool = False
     _is_lost: bool = False
 
+    def __post_init__(self) -> None:
+        self._era = self.home.era
+
     @property
     def lost(self) -> bool:
         """Whether another worker may have the job. Once true, this stays true. Any thread may ask."""
-        if self.home.now_s() >= self.until_s or self.home.is_inherited:
+        if self.home.now_s() >= self.until_s or self.home.is_inherited or self._era.is_over:
             self._is_lost = True  # latch it: a renewal may succeed concurrently
         return self._is_lost
 

@@ -10,6 +10,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK, Loop
+from quorate.client.core import Era
 from quorate.client.store import lease_keepalive
 from quorate.client.store.calls import AsyncKeyValueCalls
 
@@ -38,6 +39,10 @@ class Home:
     def has_failed(self) -> bool:
         """Whether the client is a member that has failed. Any thread may ask."""
         return self._calls._dispatcher.has_failed()
+
+    @property
+    def era(self) -> Era:
+        return self._calls._dispatcher.era
 
     def connect(self) -> AsyncKeyValueCalls:
         """Return the client's calls for this loop."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -124,7 +125,12 @@ class DataDirectory:
             except (RaftError, SettingsError) as error:
                 raise RenewalFailed(str(error)) from error
 
-        _in_thread(partial(renewal.renew, self._path, incarnation, build))
+        with ExitStack() as stack:
+            if settings.http is not None:
+                from .http_port.interim import staying_alive
+
+                stack.enter_context(staying_alive(settings.http))
+            _in_thread(partial(renewal.renew, self._path, incarnation, build))
 
     def first_limits(self) -> SessionLimits:
         return first_limits.read(self._path) or LIMITS

@@ -21,6 +21,7 @@ from quorate.runtime.system import DataDirectory
 from quorate.runtime.this_host import member_name
 from tests.storage import banks
 from tests.storage.backups import run as command
+from tests.support.daemons import Pages, free_ports
 from tests.support.local_clusters import level
 from tests.support.waiting import T, until
 
@@ -148,6 +149,25 @@ def test_typed_machine_is_restored_while_the_loop_runs(tmp_path, monkeypatch):
     assert others[0].dead
     with banks.running(bank, tmp_path) as (_, calls):
         assert calls.deposit(1) == 301
+
+
+@pytest.mark.system
+def test_member_stays_alive_for_its_platform_while_it_restores(stopped, tmp_path):
+    pages = Pages()
+    pages.http = f"127.0.0.1:{free_ports(1)[0]}"
+    codes = set()
+
+    class Probed(KeyValue):
+        name = KeyValue.name
+
+        def restore(self, chunks):
+            codes.add((pages.ask("/livez")[0], pages.ask("/readyz")[0]))
+            super().restore(chunks)
+
+    directory, _, incarnation = prepared(stopped, tmp_path, Source.BACKUP, machine=Probed, http=pages.http)
+    directory.renew(incarnation, Source.BACKUP, ADDRESS)
+    assert codes == {(200, 503)}
+    assert pages.ask("/livez")[0] == 0
 
 
 def refuses(directory, path, source, reason):

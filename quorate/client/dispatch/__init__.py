@@ -17,7 +17,7 @@ from quorate.actors.errors import Unavailable
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop
 from quorate.actors.tracing.context import API
-from quorate.client.core import Core, L
+from quorate.client.core import Core, Era, L
 from quorate.client.links import Links
 
 if TYPE_CHECKING:
@@ -64,6 +64,11 @@ class Dispatcher(Generic[L]):  # noqa: UP046 (as `Core`)
         self.core = core
         self.caller_loop = caller_loop
         self._check_caller = check_caller
+
+    @property
+    def era(self) -> Era:
+        """The present `Era` of the calls. Any thread may ask."""
+        return self.core.era
 
     def here(self) -> Dispatcher[L]:
         """Return the dispatcher whose `core`, `run` and `do` the calling thread may use."""

@@ -34,7 +34,7 @@ from quorate.actors.runtime.loop import Loop
 from quorate.actors.runtime.native_threads import new_lock
 from quorate.client.connections import cluster
 from quorate.client.connections.cluster import ClusterConnections
-from quorate.client.core import Core
+from quorate.client.core import Core, Era
 from quorate.transport_zmq.errors import ClientClosed
 from quorate.transport_zmq.sockets.address import Resolve, resolve
 
@@ -56,6 +56,7 @@ class ThreadDispatcher(Dispatcher[ClusterConnections]):
     """
 
     is_thread_safe = True
+    era = Era()  # a client never passes to another cluster
     _process: object = None  # stays None if the constructor fails
 
     def __init__(

@@ -17,6 +17,7 @@ from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK, Loop, Stop, run
 from quorate.actors.runtime.timers import MonotonicClock
 from quorate.actors.tracing.client import leave_trace
+from quorate.client.core import Era
 from quorate.raft.errors import OutcomeUnknown, RaftError
 
 from .held_keys import HeldKeys, is_unchanged
@@ -44,10 +45,10 @@ class LeaseKeepalive:
     slightly faster. So `lost` becomes true shortly before the lease can expire, and may be true while the cluster still
     has the lease.
 
-    `asked_s` is when the lease was requested, by `now_s`.
+    `asked_s` is when the lease was requested, by `now_s`. It is lost when `era` ends, by default the present one.
     """
 
-    def __init__(self, calls: Store, lease: BaseLease, asked_s: float) -> None:
+    def __init__(self, calls: Store, lease: BaseLease, asked_s: float, era: Era | None = None) -> None:
         self.lease = lease
         self._calls = calls
         self._now_s = VIRTUAL_CLOCK.get() or now_s  # bound once, because `lost` is also read outside of tasks
@@ -56,6 +57,7 @@ class LeaseKeepalive:
         self._required: tuple[bytes, int] | None = None  # a key and its revision, see `require_key`
         self._waiting: list[Callable[[], object]] = []  # thread-safe callbacks, see `on_loss`
         self._process = this_process()
+        self._era = era or calls._dispatcher.era
         self._stops: list[Stop] = []
         self._in_background = calls.in_background()
         is_short = lease.ttl < SHORT_S
@@ -68,7 +70,8 @@ class LeaseKeepalive:
     async def begin(cls, calls: Store, ttl: float, timeout: float) -> LeaseKeepalive:
         """Grant a lease and start renewing it."""
         asked_s = now_s()
-        return cls(calls, await calls.grant(ttl, timeout), asked_s)
+        era = calls._dispatcher.era
+        return cls(calls, await calls.grant(ttl, timeout), asked_s, era)
 
     def require_key(self, key: bytes, revision: int) -> None:
         """Count the lease as lost once a key that was written at `revision` is deleted or overwritten.
@@ -108,7 +111,7 @@ class LeaseKeepalive:
         In a forked child the lease always counts as lost: otherwise two processes would believe that they hold the same
         lock.
         """
-        if self._now_s() >= self._until_s or self._is_forked:
+        if self._now_s() >= self._until_s or self._is_forked or self._era.is_over:
             self._is_lost = True  # latch it: a renewal in another thread may succeed concurrently
         return self._is_lost
 
@@ -128,12 +131,14 @@ class LeaseKeepalive:
         """Call a non-blocking function in this thread if the lease is lost before or during the `with` block."""
         wake = partial(self._calls.loop.from_threads(), callback)
         self._waiting.append(wake)
+        self._era.listeners[wake] = None
         try:
             if self.lost:
                 wake()
             yield
         finally:
             self._waiting.remove(wake)
+            del self._era.listeners[wake]
 
     async def stop(self, timeout: float) -> None:
         """Stop renewing the lease and revoke it.
@@ -143,6 +148,8 @@ class LeaseKeepalive:
         if self._is_forked:
             return  # the lease belongs to the parent process
         self.end()
+        if self._era.is_over:
+            return  # the id may be another lease's by now
         with suppress(RaftError):
             await self._calls.revoke(self.lease.id, timeout)
 

@@ -218,7 +218,7 @@ class BaseMirror:
         events = [
             Event(revision, key, value)
             for key, (revision, value) in listing.keys.items()
-            if self._revisions.get(key) != revision
+            if (self._revisions.get(key), self._values.get(key)) != (revision, value)  # a new cluster counts again
         ]
         events.sort(key=lambda event: (event.revision, event.key))
         events += [Event(listing.revision, key, None) for key in sorted(self._values.keys() - listing.keys.keys())]

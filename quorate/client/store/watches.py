@@ -68,6 +68,7 @@ class RestoreDetector:
         self._ask = ask
         self._allowed = ahead if ahead <= MAX_AHEAD else 0
         self._due = Deadline(LOOK_S if ahead == self._allowed else 0.0)
+        self._is_certain = False
 
     @property
     def due_s(self) -> float:
@@ -77,6 +78,11 @@ class RestoreDetector:
     def reached(self) -> None:
         """Postpone the next check, because the store has answered the watch."""
         self._due = Deadline(LOOK_S)
+
+    def note_replacement(self) -> None:
+        """Make the next check that gets an answer raise, because the watch's revisions are another cluster's."""
+        self._is_certain = True
+        self._due = Deadline(0.0)
 
     async def check(self, revision: int, timeout: float | None) -> None:
         """Check that the store can reach a revision. If it does not answer in time, the next call tries again.
@@ -88,7 +94,7 @@ class RestoreDetector:
             newest = await self._ask(CHECK_S if timeout is None else min(timeout, CHECK_S))
         except RaftError:
             return
-        if revision > newest + 1 + self._allowed:
+        if self._is_certain or revision > newest + 1 + self._allowed:
             raise Compacted(revision, newest + 1)
         self._due = Deadline(LOOK_S)
 
@@ -137,7 +143,12 @@ class BaseWatch:
             query = kv_history.changes(self._key, self._is_prefix, self._revision, self._flags)
             due_s = self._detector.due_s or RETRY_S
             left_s = due_s if deadline is None else min(deadline.left_s, due_s)
-            result: Result | None = await self._waiter.answer(query, left_s)
+            result: Result | None = None
+            try:
+                result = await self._waiter.answer(query, left_s)
+            except Compacted:  # see `Core.store_waiter`
+                self._check()
+                self._detector.note_replacement()
             if result is None:
                 if self._waiter.closed or (deadline is not None and not deadline.left_s):
                     return None

@@ -77,9 +77,9 @@ class Search:
     def remember(self, node: ReportedNode) -> None:
         """Record the cluster, the applied index and the addresses that the guest's current member has reported.
 
-        The next member must belong to the same cluster, and have applied at least as much.
+        The next member must belong to the same cluster, and have applied at least as much; or to one that replaces it.
         """
-        self.cluster = self.cluster or node.cluster
+        self.cluster = node.cluster or self.cluster
         self._index = node.applied_index
         self._members = [address for _, _, address in node.routes.values()] or self._members
 

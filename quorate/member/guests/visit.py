@@ -173,6 +173,8 @@ class MemberEnd(_End):
             return "is a witness"
         if reason := self._runtime.state.why_not_ready():
             return f"is not ready: {reason}"
+        if cluster in self._runtime.membership.replaces:
+            return ""
         if cluster not in (0, node.cluster):
             return "belongs to another cluster than before; if that is right, restart this guest"
         if node.applied_index < index:

@@ -82,6 +82,7 @@ class Attachment(MemberConnections, Receiver):
 
     Args:
         code: the fingerprint of this process's machine. Only the owner's code may apply entries.
+        check_cluster: called with each report's `cluster` and `replaces`, before anything else acts on the report.
         on_change: called after each report, and when the owner is gone.
 
     Attributes:
@@ -92,7 +93,13 @@ class Attachment(MemberConnections, Receiver):
     """
 
     def __init__(
-        self, settings: Settings, launcher: Launcher, code: bytes, jobs: BaseJobs, on_change: Callable[[], object]
+        self,
+        settings: Settings,
+        launcher: Launcher,
+        code: bytes,
+        jobs: BaseJobs,
+        check_cluster: Callable[[int, Sequence[int]], object],
+        on_change: Callable[[], object],
     ) -> None:
         network = Network(loop=launcher.loop)  # the frames travel through the pipe, so it opens nothing to close
         super().__init__(network, settings.name, ClientLimits.of(settings.config).frame_bytes)
@@ -104,7 +111,9 @@ class Attachment(MemberConnections, Receiver):
         self._launcher = launcher
         self._loop = launcher.loop
         self._code = code
+        self._check_cluster = check_cluster
         self._on_change = on_change
+        self._owner_index = 0  # the applied index that the present owner has reported
         self._hello: Message = ()  # sent once the owner's welcome has shown that the two can talk
         self._leaving: list[PendingResult] = []  # the calls of `leave` that await an answer, oldest first
         self._scrapes: list[PendingResult] = []  # the calls of `scrape` that await an answer
@@ -126,6 +135,7 @@ class Attachment(MemberConnections, Receiver):
     def attach(self, pipe: Pipe, edition: Edition, joined_ms: int) -> None:
         """Use a new connection to an owner, which speaks first."""
         self.pipe = pipe
+        self._owner_index = 0
         self._hello = ("hello", edition, joined_ms)
         pipe.open(self)
 
@@ -145,6 +155,8 @@ class Attachment(MemberConnections, Receiver):
         if self._copying is not Copying.UNWANTED:
             self._copying = Copying.WANTED  # the next owner knows nothing of this copy, and must be asked again
         self._cancel_restore()
+        if self.node.is_restarting:
+            self.drop_copy()  # another cluster may serve before the next owner reports
         self._tenure = None
         self._jobs.publish(None, is_granted=False)
         self.node.forget_owner()
@@ -154,6 +166,14 @@ class Attachment(MemberConnections, Receiver):
             outcome.answer(OutcomeUnknown("the process that ran the member ended meanwhile"), None)
         self.node.signals.role.fire()
         self._on_change()
+
+    def forget_cluster(self) -> None:
+        """Drop the copy, the indexes and the tokens of a cluster that has been replaced."""
+        self.answered_index = 0
+        self.node.applied_index = 0 if self.pipe is None else self._owner_index
+        self.node.current_ms = None
+        self._ran = 0
+        self._follow_afresh(0)
 
     def on_welcome(self, version: int, name: str, schema: bytes, *_: object) -> None:
         """Handle an owner's first message. A later release may send more arguments, along with another version."""
@@ -174,6 +194,7 @@ class Attachment(MemberConnections, Receiver):
         node = self.node
         if "current_ms" in changes and changes["current_ms"] is None:
             del changes["current_ms"]  # the copy is as current as it was under the last owner
+        self._check_cluster(changes.get("cluster", node.cluster), changes.get("replaces", node.replaces))
         vars(node).update(changes)
         if changes.get("encoded_configuration"):
             node.configuration = Configuration.decode(node.encoded_configuration)
@@ -310,6 +331,7 @@ class Attachment(MemberConnections, Receiver):
         self._cancel_restore()
 
     def on_applied(self, index: int) -> None:
+        self._owner_index = index
         self.node.applied_index = max(self.node.applied_index, index)  # a new owner's replay begins further back
         self._publish()
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from contextlib import suppress
 from enum import Enum, auto
 
 from quorate.actors.log import logger
@@ -114,8 +113,7 @@ class Claim:
             outcome = await self._outcome()
             was_recorded = await self._replace(outcome, is_last=True)
             if not was_recorded:
-                with suppress(QuorateError):
-                    await self._calls.revoke(self._keepalive.lease.id, REQUEST_S)
+                await self._keepalive.stop(REQUEST_S)
         finally:
             self._keepalive.end()
             self._interrupt()
