@@ -360,7 +360,10 @@ class Founding:
             answer = await self._ask(address, request)
         except NoAnswer as error:
             return str(error)
-        return str(answer["refused"]) if "refused" in answer else Description.decode(answer)
+        try:
+            return str(answer["refused"]) if "refused" in answer else Description.decode(answer)
+        except KeyError, TypeError, ValueError:
+            return "its answer cannot be read; run the command of the replicas' own release"
 
     async def _wait(self, obstacle: str) -> None:
         if self._loop.now_s() >= self._until_s:
