@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 from tests.kubernetes import cgroups
@@ -112,18 +113,23 @@ class Cluster:
         released = '--output=jsonpath={.items[?(@.status.phase=="Released")].spec.local.path}'
         self.run("rm", "--recursive", "--force", "--", *self.kubectl("get", "persistentvolumes", released).split())
 
-    @contextmanager
-    def cut_off(self, pod, port):
-        """For the length of a `with` block, drop a pod's packets from and to a port, except those on its loopback."""
+    def isolate(self, pod, port):
+        """Drop a pod's packets from and to a port, except those on its loopback; return a function that ends that."""
         container = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
         tasks = map(str.split, self._containerd(pod["spec"]["nodeName"], "tasks", "list").splitlines())
         [pid] = [pid for id, pid, _ in tasks if id == container]
         nft = ("nsenter", f"--net=/proc/{pid}/ns/net", program("nft"))
         self.run(*nft, "--file", "-", given=PARTITION.format(port=port))
+        return partial(self.run, *nft, "delete", "table", "ip", f"cut{port}")
+
+    @contextmanager
+    def cut_off(self, pod, port):
+        """`isolate` a pod for the length of a `with` block."""
+        reconnect = self.isolate(pod, port)
         try:
             yield
         finally:
-            self.run(*nft, "delete", "table", "ip", f"cut{port}")
+            reconnect()
 
     def lose(self, node):
         """Cut the power of a node, for good."""

@@ -1,5 +1,7 @@
 """The life of examples/kubernetes/tickets.yaml, a Deployment without disks, with the commands of docs/deploy.md."""
 
+import json
+
 import pytest
 
 from tests.kubernetes.cluster import CURL
@@ -28,10 +30,8 @@ class Tickets(Example):
     def write(self):
         self.sold.append(int(self.cluster.run(*CURL, "--fail-with-body", "--request", "POST", self.url)))
 
-    def pods(self):
-        """Return the node of each replica, including those that are stopping."""
-        found = self.namespace.get("pods", "--selector=app=tickets")["items"]
-        return {each["metadata"]["name"]: each["spec"].get("nodeName") for each in found}
+    def backups(self):
+        return {file.name: file.read_bytes() for file in self.namespace.folder.glob("*.backup")}
 
     def change(self, *command):
         self.namespace.kubectl(*command, DEPLOYMENT)
@@ -94,27 +94,55 @@ def test_rollouts_a_drain_and_scaling_fail_no_request(tickets, restarts, replica
     print(len(tickets.sold), "requests")
 
 
-def test_state_is_lost_when_all_replicas_stop_and_a_backup_restores_it(tickets):
-    def replace_all():
-        tickets.change("scale", "--replicas=0")
-        eventually(lambda: not tickets.pods(), "have all stopped")
-        tickets.namespace.kubectl("scale", f"--replicas={SEATS}", DEPLOYMENT)
-
-    tickets.write()
+@pytest.mark.contract("M23", "M24", "M25")
+def test_state_survives_a_scale_to_one_and_comes_back_from_a_backup_after_recreate(tickets):
+    namespace = tickets.namespace
+    with pytest.raises(AssertionError, match="the cluster exists already"):
+        namespace.kubectl("exec", DEPLOYMENT, "--", "quorate", "init")
     tickets.follow("Back up")
-    saved = tickets.sold.copy()
-    tickets.write()
 
-    replace_all()
-    tickets.sold = []
+    namespace.kubectl("scale", "--replicas=1", DEPLOYMENT)
+    eventually(lambda: len(tickets.pods()) == 1 and not tickets.ready_pods(), "is one replica left, and not ready")
+    [last] = tickets.pods()
+    address = namespace.get("pod", last)["status"]["podIP"]
+    refusal = tickets.cluster.run(*CURL, "--include", "--request", "POST", f"http://{address}:8000/tickets")
+    assert refusal.startswith("HTTP/1.1 503")
+    tickets.follow("Scale the Deployment")
     tickets.check()
 
-    tickets.follow("Replicas without disks")
-    replace_all()
-    logs = ("kubectl", f"--namespace={tickets.namespace.name}", "logs", "--previous", DEPLOYMENT)
-    eventually(lambda: "MemberNotReady" in tickets.cluster.attempt(*logs).stdout, "has a replica given up")
-    assert not tickets.namespace.get(DEPLOYMENT)["status"].get("readyReplicas")
+    tickets.follow("Back up")
+    saved = tickets.sold.copy()
+    backups = tickets.backups()
+    assert len(backups) == 2
+    tickets.write()
+
+    recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
+    namespace.kubectl("patch", DEPLOYMENT, f"--patch={json.dumps(recreate)}")
+    old = set(tickets.pods())
+    namespace.kubectl("rollout", "restart", DEPLOYMENT)
+    eventually(lambda: not old & set(tickets.pods()), "have the old replicas stopped")
+    tickets.wait_until_all_say("quorate restore FILE", SEATS)
+
+    with pytest.raises(
+        AssertionError, match="terminated with exit code 3"
+    ):  # its timeout also outlasts the members' `start_timeout`
+        tickets.follow("Back up")
+    assert tickets.backups() == backups
+    assert not tickets.ready_pods()
+    pods = namespace.get("pods", "--selector=app=tickets")["items"]
+    assert [each["status"]["containerStatuses"][0]["restartCount"] for each in pods] == SEATS * [0]
 
     tickets.follow("Start again from a backup")
     tickets.sold = saved
+    tickets.check()
+
+
+@pytest.mark.contract("M25")
+def test_continues_from_the_survivor_of_a_lost_majority(tickets):
+    survivor, *lost = tickets.pods()
+    tickets.isolate(*lost)
+    tickets.namespace.kubectl("delete", "pods", *lost)
+    tickets.wait_until_all_say("quorate recover", SEATS)
+
+    assert f"continues from {survivor}" in tickets.follow("Continue from a survivor", typed="y\n")
     tickets.check()

@@ -123,26 +123,22 @@ def test_restores_a_backup_in_place_and_in_a_new_namespace(flags, request, new_n
 
     moved = Flags(new_namespace(request), app_tag)
     moved.written = saved
-    shutil.copy(flags.namespace.folder / "flags.backup", moved.namespace.folder)
+    [backup] = flags.namespace.folder.glob("*.backup")
+    shutil.copy(backup, moved.namespace.folder)
     secret = moved.cluster.quorate("secret", "generate").stdout.strip()
     moved.namespace.kubectl("create", "secret", "generic", "flags", f"--from-literal=secret={secret}")
     moved.apply()
-    eventually(lambda: "Running" in moved.namespace.kubectl("get", "pods"), "does flags-0 run")
     moved.follow("Restore a backup")
     moved.check(3)
 
 
-@pytest.mark.contract("M18")
+@pytest.mark.contract("M25")
 def test_recovers_from_a_lost_majority(flags):
+    flags.isolate("flags-0", "flags-2")
     with flags.replacing(2):
         lost = ("pvc/data-flags-0", "pvc/data-flags-2", "pod/flags-0", "pod/flags-2")
         flags.namespace.kubectl("delete", *lost, "--wait=false")
-    for pod in ("flags-0", "flags-2"):
-        logs = ("kubectl", f"--namespace={flags.namespace.name}", "logs", pod)
-        eventually(lambda logs=logs: "MemberNotReady" in flags.cluster.attempt(*logs).stdout, "has it given up")
-    assert not flags.namespace.get("statefulset", "flags")["status"].get("readyReplicas")
+    flags.wait_until_all_say("quorate recover", 3)
 
-    flags.follow("Recover from a lost majority")
-    shutil.copy(flags.namespace.folder / "flags-1.backup", flags.namespace.folder / "flags.backup")
-    flags.follow("Restore a backup")
+    assert "continues from flags-1" in flags.follow("Recover from a lost majority", typed="y\n")
     flags.check(3)
