@@ -129,7 +129,8 @@ class Bootstrap:
         if obstacles and not has_decided:
             reasons = ", ".join(obstacles)
             self._progress.note_obstacle(
-                f"it bootstraps a cluster only when all peers answer that they are empty: {reasons}"
+                f"it bootstraps a cluster only when all peers answer that they are empty: {reasons}; start them "
+                "all, with the same peers and secret"
             )
             return
         problem = "" if has_decided else self._parts.why_not_bootstrap()
