@@ -38,8 +38,8 @@ def test_content_is_stable(launch, tmp_path, monkeypatch):
 
 
 def test_stored_reason_counts_only_for_its_cluster(launch, tmp_path):
-    peers = free_peers(2)
-    first, second = launch("n1", peers), launch("n2", peers)
+    peers = free_peers(3)
+    first, second = launch("n1", peers, join=False), launch("n2", peers, join=False)
     ready(first, second).put("k", "v", timeout=T)
     cluster = configuration_of(first).cluster
     first.close()

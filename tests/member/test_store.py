@@ -115,8 +115,8 @@ def test_lock_without_a_timeout_warns_once_while_there_is_no_leader(tmp_path, lo
         return [line for line in logged if line.startswith("WARNING still waiting for b'report'")]
 
     monkeypatch.setattr(wait_queue, "seconds_of", seconds_of)
-    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3), 1)}
-    members = create(tmp_path, 3, Flags, peers=peers)
+    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(2), 1)}
+    members = create(tmp_path, 2, Flags, peers=peers)
     first = Member(Flags, name="n1", data_dir=tmp_path / "n1", peers=peers, wait_ready=False, **QUICK)
     with ThreadPoolExecutor(1) as pool, first:
         acquired = pool.submit(Lock(first, "report", ttl=T).acquire)
