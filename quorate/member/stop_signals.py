@@ -14,7 +14,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import cache
+from functools import cache, partial
 
 from quorate.actors.runtime import forks
 from quorate.actors.runtime.native_threads import original, start_thread
@@ -111,8 +111,11 @@ class _Watch:
             if is_held:
                 self._held[tap] = arrival
                 tap.disarm()
+        notice = _notice(tap, arrival) if is_held else Notice.TOLD
         try:
-            self._tell(_notice(tap, arrival) if is_held else Notice.TOLD)
+            self._tell(notice)
+            if notice is Notice.MAY_VANISH:
+                uwsgi.before_gevent_exit(partial(self._tell, Notice.ENDS))
         finally:
             if is_held:
                 with self.lock:
@@ -200,13 +203,13 @@ def _before_fork() -> None:
 
 
 def _after_fork() -> None:
-    if _blocked.watch is not None:
+    if getattr(_blocked, "watch", None) is not None:  # the hooks may have been installed during this fork
         _blocked.watch.lock.release()
     _unblock()
 
 
 def _unblock() -> None:
-    signals.unblock(_blocked.numbers)
+    signals.unblock(getattr(_blocked, "numbers", ()))
 
 
 def _forget_parents_watch() -> None:

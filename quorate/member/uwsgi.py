@@ -36,6 +36,23 @@ def is_before_fork() -> bool:
     return uwsgi.worker_id() == 0 and uwsgi.masterpid() in (0, os.getpid())
 
 
+def before_gevent_exit(function: Callable[[], object]) -> None:
+    """Have a worker with `--gevent`, which skips Python's exit handlers, call a function after its last request."""
+    uwsgi: Any = sys.modules["uwsgi"]
+    if "gevent" not in uwsgi.opt:
+        return
+    preceding = getattr(uwsgi, "atexit", None)
+
+    def hook() -> None:
+        try:
+            if preceding is not None:
+                preceding()
+        finally:
+            function()
+
+    uwsgi.atexit = hook
+
+
 def after_fork(function: Callable[[], object]) -> None:
     """Have each worker call a function before it serves, and before the application's own hook."""
     uwsgi: Any = sys.modules["uwsgi"]

@@ -213,3 +213,16 @@ def test_spooler_of_uwsgi_is_a_guest(site):
     report = site.folder / "spooled"
     server.until(lambda: report.exists() and report.read_text(), "for the spooler")
     assert report.read_text() == "guest 10"
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", ["uvicorn", "uwsgi, gevent", "uwsgi, die-on-term"])
+def test_member_is_closed_although_the_server_skips_exit_handlers(site, name):
+    server = site.start(name)
+    server.get("/fee")
+
+    server.process.terminate()
+
+    status = server.wait()
+    assert name != "uvicorn" or status == -signal.SIGTERM
+    assert FileRoster(site.folder / "data").last_owner() is None  # a process that was killed would still be noted

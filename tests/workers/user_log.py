@@ -5,14 +5,18 @@ from unittest.mock import patch
 
 from greenlet import getcurrent
 
-from quorate.member import changes, leadership, lifecycle
+from quorate.member import changes, departure, leadership, lifecycle
 from quorate.member.sharing import attachment, delays, process, states
 from quorate.member.ticks import board, claim, scheduler, steward
 from quorate.queues import failures
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.threads import Thread
 
-MODULES = changes, leadership, lifecycle, attachment, delays, process, states, board, claim, scheduler, steward
+MODULES = (
+    *(changes, departure, leadership, lifecycle),
+    *(attachment, delays, process, states),
+    *(board, claim, scheduler, steward),
+)
 
 WAITING = "schedules are paused"
 

@@ -76,3 +76,4 @@ def test_voter_steps_aside_at_once_and_takes_a_seat_again_if_it_lives_on(seed):
         successor.kill()
         stage.never("it takes a seat while it stops", lambda: node.configuration.votes(name), 4)
         stage.until("its return to a seat", lambda: node.configuration.votes(name), 10)
+        stage.logged("resumes its work")
