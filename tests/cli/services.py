@@ -61,7 +61,7 @@ class Service:
                 "QUORATE_ELECTION_TIMEOUT_MS": "500",
             }
             environment = self.variables | own | variables
-            self.records.setdefault(environment["QUORATE_DISCOVER"].partition(":")[0], []).append(host)
+            self.records.setdefault(environment.get("QUORATE_DISCOVER", NAME).partition(":")[0], []).append(host)
             self.publish()
             with (self.folder / f"{name}.log").open("a") as log:
                 self.processes[name] = self._spawn(arguments, environment, stdout=log, stderr=log)

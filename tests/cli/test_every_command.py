@@ -105,8 +105,9 @@ OFFLINE = """
 0 boards check mesh
 0 completion bash
 """
-# These need a process of their own: see below, `test_process_demo.py`, and the tests of the simulator and of `check`.
-ELSEWHERE = ("serve", "lock", "watch", "work", "demo", "sim", "check")
+# These need a process of their own: see below, `test_process_demo.py`, `test_founding.py`, and the tests of the
+# simulator and of `check`.
+ELSEWHERE = ("serve", "lock", "watch", "work", "demo", "sim", "check", "init")
 
 
 def commands(group=cli, path=()):

@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import signal
 
 import pytest
 from click.testing import CliRunner
@@ -197,3 +198,31 @@ def test_mix_of_the_live_and_the_offline_form_is_a_usage_error(arguments, messag
     result = CliRunner().invoke(cli, arguments, env={"QUORATE_DISCOVER": None, "QUORATE_PEERS": None})
 
     assert result.exit_code == 2 and message in result.output
+
+
+@pytest.mark.extended
+def test_ctrl_c_ends_a_waiting_init_quietly(service):
+    command = service.begin("init", *TIMEOUT)
+    assert "waiting" in command.stderr.readline()
+
+    command.send_signal(signal.SIGINT)
+
+    done = service.finish(command)
+    assert (done.code, done.err.strip()) == (130, "quorate: interrupted")
+
+
+@pytest.mark.extended
+def test_recover_works_with_listed_peers(service):
+    del service.variables["QUORATE_DISCOVER"]
+    service.records = {"a.test": ["127.0.0.2"], "b.test": ["127.0.0.3"], "c.test": ["127.0.0.4"]}
+    service.variables["QUORATE_PEERS"] = ",".join(f"{name}={name}.test:{service.port}" for name in "abc")
+    at_c = {"QUORATE_DISCOVER": f"127.0.0.4:{service.port}"}
+    service.start("a", "b", "c")
+    service.ok("put", "color", "blue", **at_c)
+    service.ok("get", "color", **at_c)
+    service.kill("a", "b")
+    service.wait_for(lambda node: node["leader"] is None, "c", **at_c)
+
+    service.ok("recover", "--yes")
+
+    assert service.ok("get", "color", **at_c) == "blue"

@@ -7,6 +7,7 @@ import pytest
 
 from quorate.transport_zmq.security.secret import generate
 from tests.cli.services import NAME, PATIENCE_S
+from tests.support.daemons import Pages
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.contract("G6"), pytest.mark.linux]
@@ -120,3 +121,15 @@ def test_taken_guest_port_is_named_and_a_client_port_still_serves(service):
         assert f"its guest port {service.port + 400} cannot be reached" in service.run("get", "color", *BRIEFLY).err
 
     assert service.ok("get", "color") == "blue"
+
+
+@pytest.mark.extended
+def test_gateway_serves_the_replicas(service):
+    service.start("a", **ALONE)
+    service.ok("put", "color", "blue")
+    gateway = Pages()
+    gateway.http = f"127.0.0.1:{service.client_port}"
+
+    service.begin("gateway", "--listen", gateway.http)
+
+    until(lambda: "blue" in gateway.ask("/v1/kv/color")[1], timeout=PATIENCE_S)

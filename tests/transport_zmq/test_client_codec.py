@@ -140,7 +140,7 @@ def test_error_codes_and_request_kinds_are_stable():
     assert [client_codec.HELLO, PROPOSE, READ, client_codec.READ_LEASE, client_codec.READ_STALE] == [1, 2, 3, 4, 5]
     assert [STATUS, CHANGE, TRANSFER, REQUESTS, ANSWERS] == [6, 7, 8, 2, 3]
     assert [WATCH, UNWATCH, client_codec.LEAVE, LOG_LEVEL, DUMP] == [9, 10, 11, 12, 13]
-    assert [client_codec.CONTEXT, BACKUP, PIECE] == [14, 15, 16]
+    assert [client_codec.CONTEXT, BACKUP, PIECE, client_codec.MANAGE] == [14, 15, 16, 17]
     assert list(client_answers.OUTCOMES.values()) == [
         *("applied", "unsupported", "registered", "expired", "answered", "ahead", "full", "crowded", "invalid")
     ]

@@ -78,12 +78,15 @@ def start_cluster(
         goal: the name of a `Goal`, whose module is slow to load.
         backup, cluster: see `Founding.carry_out`.
     """
+    from gevent import get_hub
+
     from quorate.actors.runtime.default_loop import GEVENT
     from quorate.actors.runtime.loop import run
     from quorate.cli.replica_requests import ReplicaRequests
     from quorate.runtime.membership.founding import ClusterExists, Founding, FoundingFailed, Goal
     from quorate.runtime.this_host import SystemResolver
 
+    get_hub().NOT_ERROR += (KeyboardInterrupt,)  # or gevent prints Ctrl-C as an error, before it passes it on
     try:
         service = service_address() if names_service() else None
         peers = [] if service is not None else _peers()

@@ -237,10 +237,10 @@ class ReplicaConnections(ClusterConnections):
             self._wake()
 
     async def _keep_looking(self) -> None:
-        while not self.closed:
+        while True:
             addresses = await self._look_up()
             if self.closed:
-                return
+                return  # a task that has been stopped may still take a step
             self._follow(addresses)
             await self.loop.sleep(LOOKUP_S)
 
