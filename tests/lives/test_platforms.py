@@ -7,15 +7,14 @@ from quorate.raft.messages import PreVoteRequest
 from quorate.runtime.membership.attendance import Attendance
 from quorate.runtime.membership.discovery import Discovery
 from quorate.runtime.settings import ABSENCE_TIMEOUTS, HANDOVER_TIMEOUTS
-from quorate.transport_sim.world.rng import RandomSource
-from tests.lives.platforms import Platform
+from tests.lives.commands import GOALS, INIT, RECOVER
 from tests.lives.replicas import Replicas
-from tests.service.service import Service, draw_plan
+from tests.lives.scripts import cut_off, follower, run, scripted, start, use_auto
 from tests.support.seeds import first_find, reach_all
 from tests.workers.programs import Calls
 from tests.workloads import seen_in
 
-pytestmark = pytest.mark.contract("M22", "M23")
+pytestmark = pytest.mark.contract("M22", "M23", "M24", "M25")
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -31,11 +30,23 @@ def test_lives_reach_every_kind_of_event():
         "scale-downs that stop all voters",
         "addresses that a gone voter gives up",
         "one-off processes",
-        "one-off processes with a seat",
+        "vacant seats beside one-off processes",
         "restarts of all replicas",
+        "restarts without a disk that is needed",
+        *(f"rollouts that kill, with a surge of {surge}" for surge in (1, 2, 3)),
+        "scale-downs to one replica",
+        "replacements of all replicas at once",
+        "lost majorities that only learners survive",
+        "old voters that return",
+        "services that see a stale record of another",
+        "starts with truncated answers",
+        "commands that run twice at once",
+        "first clusters by join=auto",
+        *(f"later clusters by {words}" for words in GOALS),
+        *(f"{words} dies" for words in (INIT, RECOVER)),
     }
 
-    reach_all(wanted, lambda seed: seen_in([seed], Replicas), range(300), record="every platform step")
+    reach_all(wanted, lambda seed: seen_in([seed], Replicas), range(600), record="every platform step")
 
 
 def without_agreement(discovery):
@@ -63,31 +74,12 @@ def test_lives_find_planted_bug(bug):
 
 @pytest.fixture
 def platform():
-    with Service(RandomSource(0), draw_plan(RandomSource(0), 3, [Platform])) as service:
-        (platform,) = service.workloads
-        platform.dns.lag_s = platform.dns.missing = 0
+    with scripted() as platform:
         yield platform
 
 
-def start(platform, number):
-    ids = [platform.create() for _ in range(number)]
-    platform.service.settle()
-    return ids
-
-
-def run(platform, timeouts):
-    platform.service.run(timeouts * platform.service.timeout_s)
-
-
-def follower(platform):
-    return next(id for id in platform.committed.voters if id != platform.service.cluster.leader().id)
-
-
-def cut_off(platform, id):
-    platform.service.network.partition([id], platform.service.sites.keys() - {id})
-
-
 def test_too_few_replicas_wait_for_more(platform):
+    use_auto(platform)
     ids = [platform.create() for _ in range(2)]
     run(platform, 10)
 
@@ -96,6 +88,7 @@ def test_too_few_replicas_wait_for_more(platform):
 
 
 def test_replicas_do_not_bootstrap_while_a_listed_address_is_silent(platform):
+    use_auto(platform)
     silent, *others = [platform.create() for _ in range(4)]
     cut_off(platform, silent)
     run(platform, 10)
@@ -106,6 +99,7 @@ def test_replicas_do_not_bootstrap_while_a_listed_address_is_silent(platform):
 
 @pytest.mark.parametrize("delay", [0.8, 1.2, 1.4, 1.6, 1.8, 2.2])
 def test_replica_that_is_in_two_lists_in_turn_lets_only_one_bootstrap(platform, delay):
+    use_auto(platform)
     first = ["n1", "n2", "n9"]
     second = ["n3", "n4", "n9"]
     lists = dict.fromkeys(second, second) | dict.fromkeys(first, first)
@@ -130,7 +124,7 @@ def test_replicas_that_may_only_join_bootstrap_nothing(platform):
     ids = [platform.create() for _ in range(3)]
     run(platform, 10)
 
-    assert all("to bootstrap a new, empty one, unset QUORATE_JOIN" in platform.unready([id])[id] for id in ids)
+    assert all("run `quorate init` once" in platform.unready([id])[id] for id in ids)
 
 
 def test_absent_voter_loses_its_seat_is_forgotten_and_returns_as_a_learner(platform):
@@ -226,16 +220,16 @@ def test_replica_that_an_operator_has_added_again_returns_after_a_later_absence(
     platform.service.settle()
 
 
-def test_listed_learner_gets_a_seat_before_a_one_off_container(platform):
+def test_one_off_container_gets_no_vacant_seat(platform):
     start(platform, 3)
     one_off = platform.create(is_listed=False)
-    platform.wait_ready(one_off)
-    platform.wait_ready(platform.create())
+    platform.wait(lambda: one_off not in platform.committed.members)
 
     platform.delete(follower(platform))
-    platform.wait_stopped()
+    run(platform, 10)
 
     assert one_off in platform.committed.learners
+    assert "does not list its address" in platform.unready([one_off])[one_off]
 
 
 @pytest.mark.parametrize(("before", "after"), [(3, 5), (5, 3)])

@@ -29,7 +29,12 @@ LIVES = (
     _bug("a deliberate removal is undone", "joining", "return not self._was_member or", "return True or"),
     _bug("a joiner votes beside an absent voter", "joining", "elif not self._is_replacing_itself and", "elif 0 and"),
     in_package(
-        "quorate/runtime", "a stop loses the origin", "member", "await self.membership.origin.flush()", "", _SCRIPTED
+        "quorate/runtime",
+        "a stop loses the origin",
+        "member",
+        "await self.membership.origin.flush()\n        return all_answered",
+        "return all_answered",
+        _SCRIPTED,
     ),
     in_core(
         "late members bootstrap beside a cluster",

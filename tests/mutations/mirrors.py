@@ -26,7 +26,7 @@ MIRRORS = (
     _in_mirror("new listing omits deletions", "sorted(self._values.keys() - listing.keys.keys())", "()"),
     _in_mirror(
         "new listing repeats unchanged keys",
-        "if self._revisions.get(key) != revision",
+        "if (self._revisions.get(key), self._values.get(key)) != (revision, value)",
         "if True",
     ),
     _in_mirror(

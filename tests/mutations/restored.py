@@ -53,8 +53,8 @@ RESTORED = (
         (
             (
                 "quorate/client/store/watches.py",
-                "        if revision > newest + 1 + self._allowed:\n",
-                "        if False:\n",
+                "        if self._is_certain or revision > newest + 1 + self._allowed:\n",
+                "        if self._is_certain:\n",
             ),
         ),
         _LOCAL,
