@@ -26,7 +26,7 @@ from quorate.actors.runtime.loop import Event, Stop, run
 from quorate.actors.runtime.native_threads import new_lock
 from quorate.actors.supervision.supervisor import explain_missing_snapshot
 from quorate.raft.errors import QuorateError, UsageError
-from quorate.runtime.advice import awaits_command, is_one_off
+from quorate.runtime.advice import awaits_operator, is_one_off
 from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.ports import Ports
 from quorate.runtime.settings import Settings
@@ -390,8 +390,8 @@ class Lifecycle:
         """Like `wait_ready`, for `start`, which differs in three ways.
 
         Time spent on a large state extends the timeout, up to a limit, since the next start would repeat the same work.
-        The timeout begins again while the member waits for a command such as `quorate init`, which must be able to
-        reach it. And a one-off process need not be ready, as it never will be.
+        The timeout begins again while the member waits for `quorate init` or for more replicas, which must be able to
+        reach it; only a request to stop ends that wait. And a one-off process need not be ready, as it never will be.
         """
         run(self.until_ready(timeout_s, began_s, is_start=True))
 
@@ -401,20 +401,30 @@ class Lifecycle:
         await self._until_started(None if deadline is None else deadline.left_s)
         max_work_s = MAX_WORK_TIMEOUTS * timeout_s if is_start and timeout_s else 0
         worked_s = 0.0
+        since_s = self.started().launcher.loop.now_s()
         while True:
             process = self.running()
+            loop = process.launcher.loop
             reason = self._check(process)
             if not reason or (is_start and is_one_off(reason)):
                 return
-            if deadline is not None and is_start and awaits_command(reason):
-                deadline = Deadline(deadline.timeout_s)
+            if is_start and awaits_operator(reason):
+                if self._is_expected_to_exit:  # Uvicorn would not, before its `lifespan` has started
+                    waited_s = round(loop.now_s() - since_s)
+                    raise MemberNotReady(self.settings.name, waited_s, f"its process was told to stop, and {reason}")
+                deadline = None if timeout_s is None else Deadline(timeout_s)
             if deadline is not None and not deadline.overdue_in_s(worked_s):
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
-            loop = process.launcher.loop
             polled_s = loop.now_s()
             await loop.sleep(READY_POLL_S)
             if _is_working(process):
                 worked_s = min(max_work_s, worked_s + loop.now_s() - polled_s)
+
+    @property
+    def _is_expected_to_exit(self) -> bool:
+        """Whether the program's own handler has got a request to stop."""
+        departure = self._departure
+        return departure is not None and departure.notice is Notice.TOLD and not departure.is_over
 
     async def _until_started(self, timeout_s: float | None) -> None:
         process = self.started()

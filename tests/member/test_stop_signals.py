@@ -8,7 +8,7 @@ import pytest
 
 from tests.member.members import free_peers
 from tests.support import timeouts
-from tests.support.daemons import CHECKOUT, CLEAN_ENV
+from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 
 pytestmark = [pytest.mark.contract("H2", "H15"), pytest.mark.posix]
 
@@ -199,3 +199,24 @@ def test_tap_reads_no_frames_since_they_may_be_changing():
         assert os.read(descriptor, 1000) == b"...\n"
     finally:
         tap.close()
+
+
+def test_start_that_waits_for_init_ends_when_the_program_has_handled_the_signal(tmp_path):
+    """As under Uvicorn, whose handler only sets a flag, and which waits for its `lifespan` to start."""
+    program = f"""
+from quorate.errors import MemberNotReady
+address = "127.0.0.1:{free_ports(1)[0]}"
+member = Member(discover=address, listen=address, replicas=3, data_dir="data", start_timeout=None)
+
+def stop_it():
+    until(lambda: "quorate init" in member.why_not_ready)
+    terminate()
+
+signal.signal(signal.SIGTERM, lambda *_: None)
+threading.Thread(target=stop_it, daemon=True).start()
+try:
+    member.start()
+except MemberNotReady as error:
+    print(error)
+"""
+    assert "told to stop" in " ".join(run(tmp_path, program))
