@@ -105,7 +105,8 @@ class Replicas(Platform):
         plan = self.service.plan
         changes = [self._roll, self._scale, self._run_one_offs]
         if self.seats > 2:
-            changes += self._roll_with_kills, self._scale_to_one, self._scale_to_one, self._drain, self._lose_host
+            changes += self._roll_with_kills, self._roll_with_kills, self._scale_to_one, self._scale_to_one
+            changes += self._drain, self._lose_host
         if plan.may_replace:
             changes += self._recreate, self._lose_majority, self._lose_majority, self._return_in_part
             changes += self._run_staging, self._run_needless_commands
@@ -159,7 +160,7 @@ class Replicas(Platform):
     # Graceful steps
 
     def _replace_founder(self):
-        self.wait(lambda: not any(map(self.has_data, self.pods)))
+        self.wait(lambda: not any(map(self.has_data, self.pods)) and "no replica has bootstrapped")
         founder = next(filter(self.has_data, self.pods))
         self.service.run(self.rng.unit() * self.service.timeout_s)
         self.delete(founder)
@@ -350,12 +351,12 @@ class Replicas(Platform):
         rng = self.rng
         if len(self.unused) < self.seats + 2:
             return
-        self._scale_up(self.seats + rng.pick((0, 1, 2) if self.seats > 1 else (1, 2)))
+        self._scale_up(self.seats + rng.pick((0, 1, 1, 2) if self.seats > 1 else (1, 2, 2)))
         self.wait(self.why_unsettled)
         self.may_need_operator = True
-        self._fall_behind(rng.pick(service.deployed))
         number = rng.between(majority(self.seats), min(self.seats, len(service.deployed) - 1))
         lost = rng.shuffle(self.committed.voters)[:number]
+        self._fall_behind(rng.pick([id for id in service.deployed if id not in lost]))
         for id in lost:
             self.kill(id, loses_power=rng.happens(0.5))
         service.heal()
@@ -385,7 +386,7 @@ class Replicas(Platform):
     def _fall_behind(self, id):
         """Cut a replica off for a moment, so that the survivors differ."""
         service = self.service
-        if "partition" in service.plan.kinds and self.rng.happens(0.5):
+        if "partition" in service.plan.kinds and self.rng.happens(0.7):
             service.network.partition([id], service.sites.keys() - {id})
             service.run(2 * service.timeout_s)
 

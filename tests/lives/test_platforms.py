@@ -17,11 +17,18 @@ from tests.workloads import seen_in
 pytestmark = pytest.mark.contract("M22", "M23", "M24", "M25")
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(100))
 def test_life(seed):
+    assert seen_in([seed], Replicas)["acknowledged writes"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", range(20))
+def test_life_beside_other_calls(seed):
     assert seen_in([seed], Replicas, Calls)["acknowledged writes"]
 
 
+@pytest.mark.extended
 @pytest.mark.recorded_seed
 def test_lives_reach_every_kind_of_event():
     wanted = {

@@ -30,6 +30,7 @@ from .mutation import BURSTS, Mutation, in_actors, in_core
 from .progress import PROGRESS
 from .queues import QUEUES
 from .races import RACES
+from .replicas import REPLICAS
 from .reports import REPORTS
 from .restored import RESTORED
 from .restoring import RESTORING
@@ -430,6 +431,7 @@ MUTATIONS = (
     *TENURES,
     *MEMBER_LOGIC,
     *LIVES,
+    *REPLICAS,
     *WORKERS,
     *QUEUES,
     *SCHEDULES,

@@ -206,7 +206,7 @@ STORAGE_FILES = (
     ),
     Mutation(
         "a departing member deletes unrelated files in its directory",
-        (("actors/storage/ownership.py", "        if _is_ours(name):\n", "        if name:\n"),),
+        (("actors/storage/ownership.py", "for name in member_files(disk.directory):", "for name in disk.names():"),),
         OWNERSHIP,
     ),
     Mutation(
