@@ -107,6 +107,9 @@ class _Site:
     clients: ClientPort
     http_socket: socket | None
 
+    def why_not_bootstrap(self) -> str:
+        return self.beginning.obstacle or self.keys.why_not_bootstrap()
+
 
 def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitStack) -> _Site:
     """Check the settings, and bind every socket. A start that fails here leaves no data in a new directory."""
@@ -188,7 +191,7 @@ def _build(
     resources.callback(forwarding.close)
     node.signals.role.add(forwarding.follow_role)
 
-    parts = Parts(settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.keys.why_not_bootstrap)
+    parts = Parts(settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.why_not_bootstrap)
     membership = Membership(parts, ports)
     state = State(settings, site.network, peers, node, supervisor, addresses, membership)
 

@@ -16,6 +16,8 @@ from .errors import ConflictingSettings, MissingSetting
 from .options import AUTO
 from .settings import Settings
 
+_FORGOTTEN = "it has restarted without its data, as it never syncs; to begin again empty, set QUORATE_JOIN=auto"
+
 
 @dataclass(frozen=True)
 class Beginning:
@@ -26,12 +28,14 @@ class Beginning:
             peers before it bootstraps.
         of_node: the configuration with which its node starts; None if `Joining` decides whether to bootstrap.
         is_bootstrapping: whether this start is about to create a cluster.
+        obstacle: why it must not bootstrap a cluster, even if all its peers are empty; or "".
     """
 
     first: Configuration | None
     of_node: Configuration | None
     is_witness: bool
     is_bootstrapping: bool
+    obstacle: str
 
     @classmethod
     def of(cls, settings: Settings, stored: Identity | None) -> Beginning:
@@ -46,8 +50,15 @@ class Beginning:
         is_bootstrapping = stored is None and (first is not None or is_alone)
         # Up to 0.4.0, the default recorded `first` at the first start. Such a member may have voted for a first leader,
         # so it resumes. An explicit auto is the remedy for one that should not have bootstrapped, so then it asks.
-        asks_first = settings.join == AUTO and "join" not in settings.defaulted
-        return cls(first, None if asks_first else first, _is_witness(settings, stored), is_bootstrapping)
+        is_explicit_auto = settings.join == AUTO and "join" not in settings.defaulted
+        has_forgotten = stored is not None and settings.sync is NEVER
+        return cls(
+            first=first,
+            of_node=None if is_explicit_auto else first,
+            is_witness=_is_witness(settings, stored),
+            is_bootstrapping=is_bootstrapping,
+            obstacle=_FORGOTTEN if has_forgotten and not is_explicit_auto else "",
+        )
 
 
 def _first_configuration(settings: Settings, stored: Identity | None) -> Configuration | None:

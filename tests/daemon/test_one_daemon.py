@@ -223,13 +223,15 @@ def test_clean_shutdown_marks_the_whole_log_as_durable(tmp_path, closing):
     assert f"{daemon.data}: {segment.name} is damaged at offset" in daemon.logged.splitlines()[-1]
 
 
-def test_initial_no_sync_member_restarts_empty_and_waits_to_be_added(tmp_path, closing):
+def test_initial_no_sync_member_restarts_empty_and_bootstraps_only_on_request(tmp_path, closing):
     daemon = ready(closing(bootstrapper(tmp_path, "--sync", "never")).start())
     assert daemon.stop() == 0
 
     daemon.start()
 
-    until(lambda: daemon.ask("/readyz")[1] == "not ready: it waits to be added to a cluster\n")
+    until(lambda: "to begin again empty, set QUORATE_JOIN=auto" in daemon.ask("/readyz")[1], lambda: daemon.logged)
+    assert daemon.stop() == 0
+    ready(daemon.start(environment={"QUORATE_JOIN": "auto"}))
 
 
 def test_config_show_prints_values_and_their_sources(tmp_path):

@@ -33,7 +33,7 @@ def test_two_replicas_and_a_witness_daemon_survive_the_loss_of_a_replica(tmp_pat
 
 def test_client_is_served_while_the_leader_has_no_client_port(tmp_path):
     client_address, http = (f"127.0.0.1:{port}" for port in free_ports(2))
-    _, *others = create(tmp_path, 3)
+    _, *others = create(tmp_path, 3, join=False)
     peers = others[0]._lifecycle.settings.peers
     ports = {"client_listen": client_address, "http": http}
     gateway = Member(name="n1", peers=peers, data_dir=tmp_path / "n1", wait_ready=False, **ports, **QUICK)
