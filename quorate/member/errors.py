@@ -12,6 +12,13 @@ from quorate.transport_zmq.errors import ClientClosed
 if TYPE_CHECKING:
     from quorate.runtime.member import MemberRuntime
 
+# Why a local read fails.
+NO_ANSWER = "this process has no copy of the state, and the one that runs the member does not answer (pid {})"
+NOT_REPLAYED = (
+    "member {} has not caught up since it started, so its state may be older than before; it needs a majority of the "
+    "members to catch up, so wait until it is ready"
+)
+
 
 class MemberNotStarted(UsageError):
     """The member has not been started, neither in this process nor before it was forked."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from quorate.actors.runtime.loop import Stop
+from quorate.client.core import Era
 from quorate.raft.machines.kv_queue_commands import DEAD, MAX_ERROR_BYTES, RETRY, Report
 
 from .home import Home, Reply
@@ -41,6 +42,7 @@ class Claim:
         on_cutoff: interrupts the job, if that is possible.
         reply: is sent once its outcome is stored, if a caller waits for that.
         is_in_doubt: whether its outcome may have been stored by a request that has failed.
+        era: that of the cluster in which it was claimed.
     """
 
     home: Home
@@ -58,15 +60,13 @@ class Claim:
     timers: list[Stop] = field(default_factory=list)
     reply: Reply | None = None
     is_in_doubt: bool = False
+    era: Era = field(default_factory=Era)
     _is_lost: bool = False
-
-    def __post_init__(self) -> None:
-        self._era = self.home.era
 
     @property
     def lost(self) -> bool:
         """Whether another worker may have the job. Once true, this stays true. Any thread may ask."""
-        if self.home.now_s() >= self.until_s or self.home.is_inherited or self._era.is_over:
+        if self.home.now_s() >= self.until_s or self.home.is_inherited or self.era.is_over:
             self._is_lost = True  # latch it: a renewal may succeed concurrently
         return self._is_lost
 

@@ -286,7 +286,7 @@ class Consumer:
         for (claim, report), is_accepted in zip(sent.items(), result.accepted, strict=True):
             self._on_answer(claim, report, bool(is_accepted), until_s)
         for claimed in result.claimed:
-            self._hand_out(Claim(self.home, ticket, until_s, *claimed), asked_s)
+            self._hand_out(Claim(self.home, ticket, until_s, *claimed, era=self.home.era), asked_s)
         for id in result.buried:
             self._warn_of_dead_letter(id, ABANDONED)
         self._adjust_standby(result, was_only_claim=bool(wanted) and not sent)

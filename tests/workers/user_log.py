@@ -6,7 +6,7 @@ from unittest.mock import patch
 from greenlet import getcurrent
 
 from quorate.member import changes, departure, leadership, lifecycle
-from quorate.member.sharing import attachment, delays, process, states
+from quorate.member.sharing import attachment, delays, process
 from quorate.member.ticks import board, claim, scheduler, steward
 from quorate.queues import failures
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -14,7 +14,7 @@ from tests.workers.threads import Thread
 
 MODULES = (
     *(changes, departure, leadership, lifecycle),
-    *(attachment, delays, process, states),
+    *(attachment, delays, process),
     *(board, claim, scheduler, steward),
 )
 
