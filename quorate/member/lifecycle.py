@@ -47,7 +47,7 @@ from .sharing.rendezvous import DirectoryRendezvous
 from .sharing.roster import is_child_of_master, is_child_of_reloader, new_workers
 
 if TYPE_CHECKING:
-    from quorate.queues.workforce import Workforce
+    from quorate.client.dispatch import Workforce
 
     from .guests.search import Dialer
 
@@ -87,7 +87,7 @@ def _system_dialer(settings: Settings) -> Dialer:
 def _system_stop_signals(listener: Listener) -> AbstractContextManager[object]:
     if not processes.CAN_ASK_TO_EXIT:
         return nullcontext()
-    from .stop_signals import watching  # Windows cannot import it
+    from .stop_signals import watching  # which loads ctypes
 
     return watching(listener)
 

@@ -90,7 +90,7 @@ class GuestPort:
                 self._network, address, self._clients.frame_bytes, MAX_CONNECTIONS, self._receive, role=PEER
             )
         except CannotListen as error:
-            logger.warning("member {} cannot serve a command, or a guest from another host: {}", self._member, error)
+            logger.warning("member {} cannot serve a guest from another host, or a command: {}", self._member, error)
         self._stop_opening = None
 
     def _receive(self, connection: bytes, frame: zmq.Frame) -> None:
