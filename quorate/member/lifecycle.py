@@ -601,16 +601,16 @@ def _is_working(process: Process) -> bool:
 
 
 def _expect_guests(process: Process) -> None:
-    """If this process runs the member, arrange to open the guest port when the first guest asks for it."""
+    """If this process runs the member, arrange to serve guests when the first one arrives."""
     owner = process.owner
     if owner is None or process.node is not owner.node or process.is_over:
         return
-    peers = owner.runtime.forwarding.transport
+    port = owner.runtime.forwarding.guest_port
 
-    def on_first_knock() -> None:
-        from .guests.sockets import GuestPort
+    def on_first_guest(connection: bytes, frame: bytes) -> None:
+        from .guests.sockets import Guests
 
-        peers.on_knock = GuestPort(owner).knock
-        peers.on_knock()
+        port.on_guest = Guests(owner).receive
+        port.on_guest(connection, frame)
 
-    peers.on_knock = on_first_knock
+    port.on_guest = on_first_guest

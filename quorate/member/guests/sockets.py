@@ -117,7 +117,7 @@ class FramePipe:
             self._receiver.drained()
 
 
-class GuestPort:
+class Guests:
     """The guests at a member's guest port, until the member stops in this process."""
 
     def __init__(self, owner: Owner) -> None:
@@ -126,8 +126,6 @@ class GuestPort:
         self._pipes: dict[bytes, FramePipe] = {}  # by routing id
         self._sweep_alarm = Alarm(SWEEP_S, self._sweep)
         owner.runtime.resources.callback(self._close)
-        self._port.on_guest = self.receive
-        self.knock = self._port.knock
 
     def receive(self, connection: bytes, frame: bytes) -> None:
         if connection in self._pipes:

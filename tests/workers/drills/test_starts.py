@@ -125,10 +125,10 @@ def test_member_takes_only_the_resources_that_it_was_offered(seed):
         for app in apps:
             stage.add(app)
             app.require("H2", not app.threads, "has threads without jobs or callbacks")
-            with patch.object(sockets, "GuestPort") as port:
+            with patch.object(sockets, "Guests") as port:
                 for _ in range(2):
-                    stage.site.runtime.forwarding.transport.on_knock()
-            app.require("H14", (port.call_count, port.return_value.knock.call_count) == (1, 2), "mishandles a knock")
+                    stage.site.runtime.forwarding.guest_port.on_guest(b"guest", sockets.KNOCK)
+            app.require("H14", (port.call_count, port.return_value.receive.call_count) == (1, 2), "drops a guest")
             warning = nullcontext()
             if app is not first:
                 stage.site.host.machine.trouble = partial(failing_snapshot, after=0)
