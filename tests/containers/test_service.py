@@ -66,10 +66,10 @@ def sell_at_each_replica():
     return numbers
 
 
-@pytest.mark.contract("M23")
+@pytest.mark.contract("M23", "M25")
 @pytest.mark.parametrize("shell", [["--subnet=fd51:7102::/64"], []], ids=["IPv6 only", "IPv4"], indirect=True)
-def test_replicas_find_each_other_by_one_name_and_survive_a_restart(shell):
-    start, scale = commands_under("Compose", "deploy.md")
+def test_replicas_survive_a_restart_and_come_back_from_a_backup_after_down(shell):
+    start, scale, back_up, restore = commands_under("Compose", "deploy.md")
 
     shell(start, folder=".")
     assert sell_at_each_replica() == [1, 2, 3]
@@ -82,6 +82,12 @@ def test_replicas_find_each_other_by_one_name_and_survive_a_restart(shell):
     podman("stop", *replicas())
     podman("start", *replicas())
     assert sell_at_each_replica() == [9, 10, 11, 12, 13]
+
+    shell(back_up)
+    shell("docker compose down --remove-orphans")
+    assert replicas() == []
+    shell(restore)
+    assert sell_at_each_replica() == [14, 15, 16]
 
 
 def test_image_with_packages_prefers_them_to_its_own(tmp_path):
