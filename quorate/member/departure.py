@@ -22,7 +22,7 @@ from quorate.actors.log import logger
 from .sharing.protocol import Presence, Role
 
 if TYPE_CHECKING:
-    from quorate.queues.workforce import Workforce
+    from quorate.client.dispatch import Workforce
 
     from .leadership import BaseJobs
     from .sharing.owner import Owner

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import atexit
 import multiprocessing
-import select
 import signal
 import sys
 from collections.abc import Callable, Iterator
@@ -19,7 +18,7 @@ from functools import cache, partial
 from quorate.actors.runtime import forks
 from quorate.actors.runtime.native_threads import original, start_thread
 from quorate.system import processes, signals
-from quorate.system.signal_taps import Arrival, Tap, around_new_handlers, block_in_this_thread
+from quorate.system.signal_taps import Arrival, Tap, around_new_handlers
 
 from . import uwsgi
 from .departure import Listener, Notice
@@ -94,15 +93,16 @@ class _Watch:
 
     def _wait(self, timeout_s: float) -> list[tuple[Tap, Arrival]]:
         poll = original("select", "poll")()
+        readable = original("select", "POLLIN")
         sources = {}
         for tap in self.taps.values():
             for descriptor, arrival in tap.descriptors.items():
                 sources[descriptor] = (tap, arrival)
-                poll.register(descriptor, select.POLLIN)
+                poll.register(descriptor, readable)
         events = poll.poll(1000 * timeout_s)
-        if any(event != select.POLLIN for _, event in events):  # the program has closed our descriptors
+        if any(event != readable for _, event in events):  # the program has closed our descriptors
             original("time", "sleep")(timeout_s)
-        return [sources[descriptor] for descriptor, event in events if event == select.POLLIN]
+        return [sources[descriptor] for descriptor, event in events if event == readable]
 
     def _on_signal(self, tap: Tap, arrival: Arrival) -> None:
         with self.lock:
@@ -199,7 +199,8 @@ def _before_fork() -> None:
     _blocked.numbers = set()
     if _watch is not None:
         _watch.lock.acquire()
-        _blocked.numbers = block_in_this_thread(set(_watch.taps))
+        _blocked.numbers = set(_watch.taps) - signals.blocked()
+        signals.block(_blocked.numbers)
 
 
 def _after_fork() -> None:

@@ -20,15 +20,15 @@ from enum import Enum, auto
 from functools import cache, wraps
 from typing import Any
 
-assert sys.platform != "win32"
-
 _ACTION_BYTES = 256  # more than any system's `struct sigaction`, which begins with the handler
 _POINTER_BYTES = ctypes.sizeof(ctypes.c_void_p)
 _FLAGS_OFFSET = _POINTER_BYTES + (128 if sys.platform == "linux" else 4)  # the mask comes first
 _SA_RESTART = 0x10000000 if sys.platform == "linux" else 0x2
 _PIPE_BYTES = 1 << 16
 
-_sigaction = ctypes.PyDLL(None).sigaction
+_HARMLESS = 0  # a signal that is ignored by default
+if sys.platform != "win32":
+    _HARMLESS = signal.SIGURG
 
 
 class Arrival(Enum):
@@ -73,7 +73,7 @@ class Tap:
         _, writing = self._pipes[arrival]
         self._is_chained = arrival is Arrival.PASSED
         _register(self.number, writing, chain=self._is_chained)
-        signal.siginterrupt(self.number, action.interrupts)
+        _set_interrupts(self.number, action.interrupts)
         self._replaced = action
 
     def disarm(self) -> None:
@@ -81,7 +81,7 @@ class Tap:
             return
         self._replaced = None
         action = _Action.of(self.number)
-        faulthandler.unregister(self.number)
+        _unregister(self.number)
         if action.handler != _tap_handler():
             action.install(self.number)  # `unregister` has put back a handler that the program had replaced
 
@@ -95,7 +95,7 @@ class Tap:
             self.disarm()
             self.arm(may_chain=False)  # that handler may call ours, and the two would then call each other for ever
         elif self._has_passed:
-            signal.siginterrupt(self.number, replaced.interrupts)  # `faulthandler` resets this at each signal
+            _set_interrupts(self.number, replaced.interrupts)  # `faulthandler` resets this at each signal
         self._has_passed = False
 
     def take(self, arrival: Arrival) -> None:
@@ -135,11 +135,6 @@ def around_new_handlers(context: Callable[[int], AbstractContextManager[object]]
     module.signal = install_within_context
 
 
-def block_in_this_thread(numbers: set[int]) -> set[int]:
-    """Block signals, and return those of them that were not blocked already."""
-    return numbers - signal.pthread_sigmask(signal.SIG_BLOCK, numbers)
-
-
 class _Action:
     """A `struct sigaction`. A new one is the default action."""
 
@@ -149,7 +144,7 @@ class _Action:
     @classmethod
     def of(cls, number: int) -> _Action:
         action = cls()
-        _sigaction(number, None, action._bytes)
+        _libc().sigaction(number, None, action._bytes)
         return action
 
     @property
@@ -162,22 +157,38 @@ class _Action:
         return not ctypes.c_int.from_buffer(self._bytes, _FLAGS_OFFSET).value & _SA_RESTART
 
     def install(self, number: int) -> None:
-        _sigaction(number, self._bytes, None)
+        _libc().sigaction(number, self._bytes, None)
 
 
 def _register(number: int, descriptor: int, *, chain: bool) -> None:
     # With a negative limit, it writes an ellipsis, and reads the frames of no thread, which could be changing.
-    register: Any = faulthandler.register
-    register(number, descriptor, all_threads=True, chain=chain, max_threads=-1)
+    if sys.platform != "win32":
+        register: Any = faulthandler.register
+        register(number, descriptor, all_threads=True, chain=chain, max_threads=-1)
+
+
+def _unregister(number: int) -> None:
+    if sys.platform != "win32":
+        faulthandler.unregister(number)
+
+
+def _set_interrupts(number: int, interrupts: bool) -> None:
+    if sys.platform != "win32":
+        signal.siginterrupt(number, interrupts)
+
+
+@cache
+def _libc() -> ctypes.PyDLL:
+    return ctypes.PyDLL(None)
 
 
 @cache
 def _tap_handler() -> int:
-    """Return the address of `faulthandler`'s handler, by lending it a signal that is ignored by default."""
+    """Return the address of `faulthandler`'s handler, by lending it a harmless signal."""
     reading, writing = _new_pipe()
-    _register(signal.SIGURG, writing, chain=True)
-    handler = _Action.of(signal.SIGURG).handler
-    faulthandler.unregister(signal.SIGURG)
+    _register(_HARMLESS, writing, chain=True)
+    handler = _Action.of(_HARMLESS).handler
+    _unregister(_HARMLESS)
     os.close(reading)
     os.close(writing)
     return handler

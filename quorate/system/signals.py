@@ -25,6 +25,14 @@ def block(numbers: Iterable[int]) -> None:
         signal.pthread_sigmask(signal.SIG_BLOCK, numbers)
 
 
+def blocked() -> set[int]:
+    """Return the signals that this thread keeps pending."""
+    if sys.platform == "win32":
+        return set()
+    else:
+        return set(signal.pthread_sigmask(signal.SIG_BLOCK, ()))
+
+
 def unblock(numbers: Iterable[int]) -> None:
     """Deliver signals again, beginning with those that are pending."""
     if sys.platform != "win32":
