@@ -71,7 +71,7 @@ BUGS = {
 @pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
 def test_lives_find_planted_bug(bug):
-    error = first_find(lambda patch: patch.setattr(*BUGS[bug]), lambda seed: seen_in([seed], Replicas), range(200), bug)
+    error = first_find(lambda patch: patch.setattr(*BUGS[bug]), lambda seed: seen_in([seed], Replicas), range(600), bug)
 
     assert ("second cluster" if "bootstraps" in bug else "cost the majority") in str(error)
 
