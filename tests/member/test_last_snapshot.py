@@ -36,7 +36,7 @@ except QuorateError as error:
 """
 PAY = "print(member.calls.pay(timeout=60), flush=True); "
 STALL = "SnapshotScheduler.begin = lambda self, now: None"  # as if saving took longer than any timeout
-TERMINATE = "os.kill(os.getpid(), signal.SIGTERM)"
+KILL = "os.kill(os.getpid(), signal.SIGKILL)"
 
 
 def run(folder, price, steps, is_idle=False):
@@ -44,10 +44,10 @@ def run(folder, price, steps, is_idle=False):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120)
 
 
-def test_program_without_a_signal_handler_can_follow_the_remedy(tmp_path):
-    assert run(tmp_path, 10, PAY + TERMINATE).returncode == -signal.SIGTERM
+def test_program_that_was_killed_can_follow_the_remedy(tmp_path):
+    assert run(tmp_path, 10, PAY + KILL).returncode == -signal.SIGKILL
     assert 'until it logs "snapshot taken"' in run(tmp_path, 12, PAY).stdout
-    run(tmp_path, 10, "saved.wait(30); " + TERMINATE, is_idle=True)
+    run(tmp_path, 10, "saved.wait(30); " + KILL, is_idle=True)
     assert run(tmp_path, 12, PAY).stdout == "22\n"
 
 
