@@ -95,7 +95,7 @@ def has_logged(logged, level, text):
 @pytest.mark.contract("M16")
 @pytest.mark.usefixtures("frequent_comparisons")
 def test_minority_that_differs_heals(deploy, logged):
-    majority = ready(*[deploy(number, charging(1)) for number in range(2)])
+    majority = ready(*[deploy(number, charging(1), join=False) for number in range(2)])
     [other] = ready(deploy(2, charging(5)))
     majority[0].calls.add(10, timeout=T)
 
