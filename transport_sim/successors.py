@@ -36,18 +36,11 @@ from quorate.transport_sim.world.machine import SnapshotMachine
 from quorate.transport_sim.world.membership import Membership, MembershipHistory
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.programs import LATEST
+from quorate.transport_sim.world.restored_clusters import AGE_S, MAX_ID, SEGMENT_BYTES, SKIPPED
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.stored_disk import StoredDisk, create_directory
 
 from .cluster import Cluster
-
-MAX_ID = (1 << 53) - 1
-
-SKIPPED = 1_000
-"""Indexes and numbers that a restored cluster skips here. Few, because the checker keeps a list of all indexes."""
-
-AGE_S = 200_000_000  # the wall clock when a run begins, since `EPOCH_S`
-SEGMENT_BYTES = 1 << 16
 
 
 def calm(first: Cluster, ids: Sequence[str]) -> Setting:

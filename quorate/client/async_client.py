@@ -15,8 +15,8 @@ from quorate.transport_zmq.sockets.address import look_up
 
 from .admin import AsyncClusterAdmin
 from .client import Client
-from .connections.cluster import connect
 from .connections.member_list import Discovery
+from .connections.replicas import connect
 from .core import Core, EndpointStatus
 from .dispatch import Dispatcher
 from .dispatch.asyncio_loop import AsyncioLoop

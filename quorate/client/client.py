@@ -12,8 +12,9 @@ from quorate.raft.machines.kv import KeyValue
 from quorate.transport_zmq.sockets.address import Resolve
 
 from .admin import ClusterAdmin
-from .connections.cluster import ClusterConnections, connect
+from .connections.cluster import ClusterConnections
 from .connections.member_list import Discovery
+from .connections.replicas import connect
 from .core import Core, EndpointStatus
 from .dispatch import Dispatcher
 from .settings import Keys, settings_from

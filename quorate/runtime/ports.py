@@ -26,7 +26,6 @@ from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.membership import Configuration
-from quorate.raft.storage.errors import StorageError
 from quorate.raft.storage.identity import Identity
 from quorate.transport_zmq.security.board_keys import BoardKeys
 from quorate.transport_zmq.sockets.network import Network
@@ -79,7 +78,7 @@ class Source(StrEnum):
     BACKUP = auto()  # the file that `receive_backup` has stored
 
 
-class RenewalFailed(StorageError):
+class RenewalFailed(Exception):
     """A data directory cannot start again from a `Source`. The message says why."""
 
 

@@ -124,8 +124,11 @@ class SharingActor(RaftActor):
         leader = self.node.leading
         if leader is None:
             return True
-        followers = [each for id, each in leader.progress.items() if any(one.votes(id) for one in configurations)]
-        return 1 + sum([each.match_index >= first + count - 1 for each in followers]) < self.min_disks
+        disks = 1
+        for id in sorted(leader.progress):
+            if leader.progress[id].match_index >= first + count - 1 and any(each.votes(id) for each in configurations):
+                disks += 1
+        return disks < self.min_disks
 
     def _abandon_proposals(self, reason: str) -> None:
         self._exposed = []

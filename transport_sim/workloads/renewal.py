@@ -18,11 +18,11 @@ from quorate.raft.storage.recovery import recover
 from quorate.runtime.ports import RenewalFailed, Source
 from quorate.transport_sim.checks.committed import InheritedState
 from quorate.transport_sim.cluster import Cluster
-from quorate.transport_sim.successors import AGE_S, MAX_ID, SEGMENT_BYTES, SKIPPED
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.faulty_disk import FaultyDisk
 from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.membership import Membership
+from quorate.transport_sim.world.restored_clusters import AGE_S, MAX_ID, SEGMENT_BYTES, SKIPPED
 from quorate.transport_sim.world.stored_disk import create_directory
 
 Release = type[Any] | None

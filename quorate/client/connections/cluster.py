@@ -455,14 +455,5 @@ class ClusterConnections(RemoteLinks):
         self._probe_alarm.set(min(max(PROBE_S, searched_s / PROBE_SHARE), MAX_PROBE_S))
 
 
-def connect(settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> ClusterConnections:
-    """Open the connections that the settings ask for."""
-    if settings.service is None:
-        return ClusterConnections(settings, loop, resolve, discovery)
-    from .replicas import ReplicaConnections  # imported lazily: only the command line needs it
-
-    return ReplicaConnections(settings, loop, resolve, discovery)
-
-
 def _rank(node: NodeConnection) -> tuple[bool, bool]:
     return node.is_healthy, node.problem is None and node.is_trusted

@@ -289,3 +289,9 @@ class ReplicaConnections(ClusterConnections):
             lambda: self._doubt,
         )
         return node
+
+
+def connect(settings: Settings, loop: Loop, resolve: Resolve, discovery: Discovery) -> ClusterConnections:
+    """Open the connections that a client's settings ask for."""
+    kind = ClusterConnections if settings.service is None else ReplicaConnections
+    return kind(settings, loop, resolve, discovery)

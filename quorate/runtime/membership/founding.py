@@ -26,7 +26,6 @@ from typing import Any
 
 from quorate.actors.runtime.loop import Tasks
 from quorate.actors.storage.ownership import REPLACED
-from quorate.raft.errors import QuorateError
 from quorate.raft.membership import MAX_MEMBERS
 from quorate.raft.quorum import majority
 from quorate.runtime.advice import OTHER_NAME, TOO_MANY_REPLICAS
@@ -51,7 +50,7 @@ class NoAnswer(Exception):
     """A replica has not answered. The message says why, in a few words."""
 
 
-class FoundingFailed(QuorateError):
+class FoundingFailed(Exception):
     """The command has not started a cluster, or cannot tell whether it has. The message names the remedy."""
 
 
