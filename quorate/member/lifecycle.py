@@ -92,6 +92,18 @@ def _system_stop_signals(listener: Listener) -> AbstractContextManager[object]:
     return watching(listener)
 
 
+def _no_ctrl_c() -> AbstractContextManager[Callable[[], bool]]:
+    return nullcontext(lambda: False)
+
+
+def _system_ctrl_c() -> AbstractContextManager[Callable[[], bool]]:
+    if not processes.CAN_ASK_TO_EXIT:
+        return _no_ctrl_c()
+    from .stop_signals import noticing_ctrl_c
+
+    return noticing_ctrl_c()
+
+
 @dataclass(frozen=True)
 class ProcessPorts:
     """The parts of the operating system that a `Lifecycle` uses. The simulator replaces them.
@@ -103,6 +115,7 @@ class ProcessPorts:
         dialer: returns the `Dialer` with which a guest connects to members. If None, a guest uses the rendezvous.
         watch_states: a context manager, within which the garbage collector skips large states.
         watch_stop: a context manager, within which a listener learns that the process has been told to stop.
+        watch_ctrl_c: a context manager, whose value returns whether the program has handled a Ctrl-C meanwhile.
     """
 
     of_member: Callable[[Settings], Ports]
@@ -111,10 +124,17 @@ class ProcessPorts:
     dialer: Callable[[Settings], Dialer] | None = None
     watch_states: Callable[[States], AbstractContextManager[object]] = nullcontext
     watch_stop: Callable[[Listener], AbstractContextManager[object]] = nullcontext
+    watch_ctrl_c: Callable[[], AbstractContextManager[Callable[[], bool]]] = _no_ctrl_c
 
 
 THIS_PROCESS = ProcessPorts(
-    system_ports, _system_rendezvous, background.at_exit, _system_dialer, COLLECTOR.watching, _system_stop_signals
+    system_ports,
+    _system_rendezvous,
+    background.at_exit,
+    _system_dialer,
+    COLLECTOR.watching,
+    _system_stop_signals,
+    _system_ctrl_c,
 )
 
 
@@ -401,7 +421,6 @@ class Lifecycle:
         await self._until_started(None if deadline is None else deadline.left_s)
         max_work_s = MAX_WORK_TIMEOUTS * timeout_s if is_start and timeout_s else 0
         worked_s = 0.0
-        since_s = self.started().launcher.loop.now_s()
         while True:
             process = self.running()
             loop = process.launcher.loop
@@ -409,9 +428,7 @@ class Lifecycle:
             if not reason or (is_start and is_one_off(reason)):
                 return
             if is_start and awaits_operator(reason):
-                if self._is_expected_to_exit:  # Uvicorn would not, before its `lifespan` has started
-                    waited_s = round(loop.now_s() - since_s)
-                    raise MemberNotReady(self.settings.name, waited_s, f"its process was told to stop, and {reason}")
+                await self._await_operator(process)
                 deadline = None if timeout_s is None else Deadline(timeout_s)
             if deadline is not None and not deadline.overdue_in_s(worked_s):
                 raise MemberNotReady(self.settings.name, deadline.timeout_s, reason)
@@ -419,6 +436,20 @@ class Lifecycle:
             await loop.sleep(READY_POLL_S)
             if _is_working(process):
                 worked_s = min(max_work_s, worked_s + loop.now_s() - polled_s)
+
+    async def _await_operator(self, process: Process) -> None:
+        """Wait without a limit while the member `awaits_operator`; raise `MemberNotReady` if it should exit.
+
+        Uvicorn's signal handlers only set a flag, at which it does not look before its `lifespan` has started.
+        """
+        loop = process.launcher.loop
+        began_s = loop.now_s()
+        with self._ports.watch_ctrl_c() as has_got_ctrl_c:
+            while awaits_operator(reason := self._check(self.running())):
+                if self._is_expected_to_exit or has_got_ctrl_c():
+                    waited_s = round(loop.now_s() - began_s)
+                    raise MemberNotReady(self.settings.name, waited_s, f"its process was told to stop, and {reason}")
+                await loop.sleep(READY_POLL_S)
 
     @property
     def _is_expected_to_exit(self) -> bool:

@@ -12,7 +12,7 @@ import multiprocessing
 import signal
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import cache, partial
 
 from quorate.actors.runtime import forks
@@ -173,6 +173,19 @@ def watching(listener: Listener) -> Iterator[None]:
     finally:
         if watch is _watch:  # not in a forked child
             watch.remove(listener)
+
+
+@contextmanager
+def noticing_ctrl_c() -> Iterator[Callable[[], bool]]:
+    """Yield a function that returns whether a handler of the program's own has got SIGINT during the block."""
+    handler = signal.getsignal(signal.SIGINT)
+    with closing(Tap(signal.SIGINT)) as tap:
+        if callable(handler) and handler is not signal.default_int_handler:
+            tap.arm()
+        poll = original("select", "poll")()
+        for descriptor in tap.descriptors:
+            poll.register(descriptor, original("select", "POLLIN"))
+        yield lambda: bool(poll.poll(0))
 
 
 @cache

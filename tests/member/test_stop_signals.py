@@ -201,7 +201,8 @@ def test_tap_reads_no_frames_since_they_may_be_changing():
         tap.close()
 
 
-def test_start_that_waits_for_init_ends_when_the_program_has_handled_the_signal(tmp_path):
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGINT"])
+def test_start_that_waits_for_init_ends_when_the_program_has_handled_the_signal(tmp_path, name):
     """As under Uvicorn, whose handler only sets a flag, and which waits for its `lifespan` to start."""
     program = f"""
 from quorate.errors import MemberNotReady
@@ -210,13 +211,16 @@ member = Member(discover=address, listen=address, replicas=3, data_dir="data", s
 
 def stop_it():
     until(lambda: "quorate init" in member.why_not_ready)
-    terminate()
+    while not has_raised.wait(0.1):
+        os.kill(os.getpid(), signal.{name})
 
-signal.signal(signal.SIGTERM, lambda *_: None)
+has_raised = threading.Event()
+signal.signal(signal.{name}, lambda *_: None)
 threading.Thread(target=stop_it, daemon=True).start()
 try:
     member.start()
 except MemberNotReady as error:
+    has_raised.set()
     print(error)
 """
     assert "told to stop" in " ".join(run(tmp_path, program))
