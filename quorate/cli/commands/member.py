@@ -188,7 +188,9 @@ def _leader(client: Client, timeout: float) -> dict[str, Any]:
     leading = [found.node for found in statuses if found.node is not None and found.node["role"] == "leader"]
     if not leading:
         answers = {found.endpoint: found.problem or "not the leader" for found in statuses}
-        raise Unavailable("no leader was found", timeout, answers)
+        waiting = [found.node for found in statuses if found.node is not None and not found.node["cluster"]]
+        advice = [node["why_not_ready"] for node in waiting if node.get("why_not_ready")]
+        raise Unavailable("no leader was found", timeout, answers, *advice[:1])
     return max(leading, key=lambda node: int(node["term"]))
 
 

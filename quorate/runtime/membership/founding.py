@@ -330,7 +330,7 @@ class Founding:
             elif own.lineage.charter != charter:
                 raise FoundingFailed(f"the new cluster of {founder.name} is gone again; see its log")
             elif not own.is_live or len(own.voters) != 1 or len(own.voters[0]) < wanted:
-                obstacle = f"{founder.name} has started the cluster, but not all replicas have joined; see their logs"
+                obstacle = f"{founder.name} has started the cluster, and the other replicas are still joining it"
             else:
                 summary = f"{founder.name} has started the cluster, and {wanted} of its {own.seats} seats are filled"
                 return summary if wanted >= majority(own.seats) else f"{summary}; writes resume with more replicas"
