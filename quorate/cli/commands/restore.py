@@ -122,7 +122,7 @@ def _verified(source: Path | BinaryIO, machine: Callable[[], Any] | None, files:
         content = files.enter_context(source.open("rb"))
     else:
         stream = files.enter_context(source.open("rb")) if isinstance(source, Path) else source
-        content = files.enter_context(tempfile.TemporaryFile())  # noqa: SIM115
+        content = cast(BinaryIO, files.enter_context(tempfile.TemporaryFile()))  # noqa: SIM115
         backup = verify_backup(cast(BinaryIO, _Tee(stream, content)), machine=machine)
     return content, backup.snapshot.configuration.cluster
 
