@@ -46,8 +46,8 @@ SOME_SILENT = (
     "with the same secret and port"
 )
 OTHER_NAME = (
-    "the name {} lists the cluster of the service {}, whose own name does not list this replica. To change the name, "
-    "let both list all replicas until the rollout has ended; otherwise wait for the stale records to expire"
+    "the name {0} lists the cluster of another service, {1}. If you are changing that name, give the new replicas "
+    "QUORATE_FORMER_DISCOVER={1}; otherwise check QUORATE_DISCOVER, or wait for its stale records to expire"
 )
 VOTERS_GONE = _AWAITS_COMMAND + (
     f"no leader is known, and a majority of the voters is gone ({{}}). Start them with their disks; {RECOVER}"

@@ -367,6 +367,14 @@ OPTIONS = (
         "--replicas. With it, --name, --data-dir, --listen and --advertise have defaults that suit a container.",
     ),
     Option(
+        "former-discover",
+        optional_service,
+        OFF,
+        "NAME:PORT",
+        "The previous value of --discover, during the rollout that changes it. Without this, a new replica does not "
+        "join those that have another name.",
+    ),
+    Option(
         "replicas",
         integer(0, MAX_MEMBERS // 2),
         "0",

@@ -85,6 +85,7 @@ class Settings:
     http: Address | None
     peers: dict[str, str]
     discover: Address | None
+    former_discover: Address | None
     replicas: int
     witnesses: tuple[str, ...]
     witness: bool

@@ -50,9 +50,14 @@ class Lookup(NamedTuple):
     problem: str = ""
 
 
+def plain_name(name: str) -> str:
+    """Return a DNS name in the form in which names are compared."""
+    return name.lower().removesuffix(".")
+
+
 def find(name: str) -> Lookup:
     """Look the name of a service up. This blocks."""
-    plain = name.lower().removesuffix(".")
+    plain = plain_name(name)
     try:
         found = original("socket", "getaddrinfo")(name, None, type=socket.SOCK_STREAM, flags=socket.AI_CANONNAME)
     except (OSError, UnicodeError) as error:  # UnicodeError: a malformed name, such as "db1..example"
@@ -64,7 +69,7 @@ def find(name: str) -> Lookup:
                 "all replicas, including those that are not ready yet"
             )
         return Lookup(plain, [], problem)
-    canonical = found[0][3].lower().removesuffix(".") if found else ""
+    canonical = plain_name(found[0][3]) if found else ""
     hosts = list(dict.fromkeys(str(each[4][0]) for each in found))
     return Lookup(canonical if canonical.startswith(f"{plain}.") else plain, hosts)
 

@@ -302,8 +302,7 @@ class Replicas(Platform):
             self.create(id, is_listed=False)
         own = [self.addresses[id] for id in ids]
         dns.publish([*own * rng.happens(0.8), self.addresses[rng.pick(service.deployed)]])
-        # If each name lists a majority of the other's replicas, that is a deliberate change of the name (M23).
-        self.stale = own[: self.seats > 1 and rng.happens(0.3)]
+        self.stale = own[: rng.happens(0.3)]
         self.publish()
         self._linger()
         hasty = self.commands.start(rng.pick((INIT, START_OVER)), dns)

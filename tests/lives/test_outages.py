@@ -61,6 +61,26 @@ def test_init_finds_a_dozen_replicas_in_answers_of_eight(platform):
     assert (command.error, len(command.survivors)) == (None, 12)
 
 
+def test_init_learns_from_the_replicas_what_its_own_lookups_lack(platform):
+    first, *_ = [platform.create() for _ in range(3)]
+    run(platform, 2)
+    platform.dns.publish([platform.addresses[first]])
+
+    assert not finish(platform, INIT)
+
+
+def test_one_off_process_at_the_address_of_a_former_replica_gets_no_seat(platform):
+    gone, *_ = start(platform, 3)
+    platform.delete(gone)
+    platform.wait_stopped()
+
+    shell = platform.create(is_listed=False)
+    platform.addresses[shell] = platform.addresses[gone]
+    run(platform, 10)
+
+    assert shell in platform.committed.learners
+
+
 def test_replica_remembers_across_a_restart_that_it_has_met_a_cluster(platform):
     site = platform.service.sites[meet_cluster_and_lose_it(platform)]
     site.lose_power()

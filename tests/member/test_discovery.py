@@ -113,11 +113,15 @@ def test_process_that_the_name_does_not_list_serves_calls_without_a_seat(service
     wait_for_reason(shell, "run `quorate recover`")
 
 
-def test_name_changes_while_both_names_list_all_replicas(service):
+def test_replica_joins_under_another_name_only_if_it_declares_the_former(service):
     service.start("a", 2, replicas=1).wait_until_ready(PATIENCE_S)
     service.members["a"].put("orders", "42")
 
-    service.start("b", 3, replicas=1, discover=f"shop:{service.port}").wait_until_ready(PATIENCE_S)
+    renamed = {"replicas": 1, "discover": f"shop:{service.port}", "join": None}
+    wait_for_reason(service.start("b", 3, **renamed), f"QUORATE_FORMER_DISCOVER=web:{service.port}")
+    service.stop("b")
+
+    service.start("b", 3, former_discover=f"web:{service.port}", **renamed).wait_until_ready(PATIENCE_S)
     service.stop("a")
 
     assert service.members["b"].cas("orders", "42", "43", timeout=PATIENCE_S)

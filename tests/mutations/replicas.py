@@ -42,7 +42,7 @@ REPLICAS = (
     _bug(
         "replicas of any service count",
         "discovery",
-        "(details is not None and details.service == self.name)",
+        "details.service == self.name or self._is_former_name(details.service)",
         "details is not None",
     ),
 )

@@ -63,7 +63,7 @@ class Membership:
         self._attendance = Attendance(parts, census, self._seats)
         self._turns = Turns(parts, census)
         self._admission = Admission(parts, census, self._attendance, self._turns)
-        self._renewal = Renewal(parts, ports.directory, lambda: self.service, lambda: self._seats.is_stopping)
+        self._renewal = Renewal(parts, ports.directory, discovery, lambda: self._seats.is_stopping)
         self.joining = Joining(
             parts, census, self._attendance, self._admission, discovery, self._renewal, ports.directory.file(JOINING)
         )

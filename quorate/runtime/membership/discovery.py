@@ -19,6 +19,7 @@ from quorate.raft.quorum import majority
 from quorate.runtime.advice import OTHER_NAME, TOO_MANY_REPLICAS
 from quorate.runtime.client_addresses import ANY_HOST
 from quorate.runtime.ports import Resolver
+from quorate.runtime.this_host import plain_name
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.wire.reports import Standing
 
@@ -47,7 +48,7 @@ class Discovery:
         self._service = service
         self._resolver = resolver
         self._timeout_s = parts.settings.election_timeout_ms / 1000
-        self.name = service.host.lower().removesuffix(".")
+        self.name = plain_name(service.host)
         self.is_listed = False
         self._problem = f"it is looking the name {service.host} up"  # why the last lookup has failed
         self._has_joined = False  # whether a leader has reached it, which confirms its address
@@ -68,6 +69,11 @@ class Discovery:
         """The recent answers of this service's replicas."""
         return list(self._answers().values())
 
+    @property
+    def neighbours(self) -> list[str]:
+        """Their addresses, unless they are stopping."""
+        return [at for at, heard in self._answers().items() if Standing.STOPPING not in heard.report.standing]
+
     def lists(self, address: str) -> bool:
         """Whether the last lookup has returned the host of an address."""
         return address.rpartition(":")[0].strip("[]") in self._hosts
@@ -75,15 +81,22 @@ class Discovery:
     def is_ours(self, heard: Heard) -> bool:
         """Whether a report is from a replica of this service.
 
-        Under another name it is so only during a deliberate change of the name, when both list the same replicas.
+        A member of release 0.4, or one with `peers`, names no service. It counts if the name lists its whole cluster.
         """
         details = heard.report.details
         cluster = heard.header.cluster
-        if (cluster and cluster == self._actor.cluster) or (details is not None and details.service == self.name):
+        if cluster and cluster == self._actor.cluster:
             return True
-        if details is not None and details.service and Standing.LISTS_RECEIVER not in heard.report.standing:
-            return False
+        if details is not None and details.service:
+            return details.service == self.name or self._is_former_name(details.service)
         return not heard.configuration.cluster or self._lists_majority(heard)
+
+    def _is_former_name(self, name: str) -> bool:
+        former = self._settings.former_discover
+        if former is None:
+            return False
+        search_domain = self.name.removeprefix(plain_name(self._service.host))
+        return name in (plain_name(former.host), plain_name(former.host) + search_domain)
 
     def members_found(self, cluster: int) -> set[str]:
         """Return the members of a cluster that answer at an address of the last lookup."""
@@ -100,8 +113,8 @@ class Discovery:
         header = heard.header
         if header.cluster:
             self._census.holder = header.sender
-        is_own = (header.sender, header.incarnation) == (self._settings.name, self._actor.incarnation)
-        self.is_listed |= is_own or Standing.LISTS_RECEIVER in heard.report.standing
+        if (header.sender, header.incarnation) == (self._settings.name, self._actor.incarnation):
+            self.is_listed = True  # at an address that it does not know as its own, as behind NAT
 
     async def resolve(self) -> None:
         """Look the name up until the member stops. A slow name server must not hold up `survey`."""
@@ -159,7 +172,7 @@ class Discovery:
                 and self._lists_majority(heard)
                 and not self.is_ours(heard)
             ):
-                return OTHER_NAME.format(self.name, heard.report.details.service)
+                return OTHER_NAME.format(self.name, Address(heard.report.details.service, self._service.port))
         return self.why_not_found() or ("" if self.is_listed else self._unlisted)
 
     @property

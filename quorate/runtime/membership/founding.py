@@ -197,7 +197,7 @@ class Founding:
             await self._look_up()
             replicas, silent, strangers = await self._survey()
             _check_may_start(goal, replicas)
-            obstacle = _why_not_ours(strangers, self._name) or self._why_not_yet(goal, replicas, silent)
+            obstacle = self._why_not_ours(strangers) or self._why_not_yet(goal, replicas, silent)
             if not obstacle and self._loop.now_s() >= self._grown_s + self._settle_s:
                 gone = dict.fromkeys(_missing_founders(replicas), "an earlier command may have started a cluster there")
                 return Plan(goal, _choose_founder(goal, replicas), replicas, gone | silent)
@@ -214,10 +214,12 @@ class Founding:
         if lookup.hosts:
             self._name = lookup.name
         for host in sorted(lookup.hosts):
-            address = str(Address(host, self._service.port))
-            if address not in self._addresses and self._resolver.source_for(host):
-                self._addresses.append(address)
-                self._grown_s = self._loop.now_s()
+            self._add(Address(host, self._service.port))
+
+    def _add(self, address: Address) -> None:
+        if str(address) not in self._addresses and self._resolver.source_for(address.host):
+            self._addresses.append(str(address))
+            self._grown_s = self._loop.now_s()
 
     async def _survey(self) -> tuple[dict[str, Description], dict[str, str], list[Description]]:
         """Return this service's replicas by address, why other addresses are silent, and other services' replicas."""
@@ -234,10 +236,20 @@ class Founding:
                     silent[address] = f"{outcome.name} does not find itself at {self._name}"
             elif all(outcome.incarnation != each.incarnation for each in replicas.values()):  # it may have two families
                 replicas[address] = outcome
+                for neighbour in outcome.neighbours:  # this host's lookups may keep missing them
+                    self._add(Address.parse(neighbour))
         if any(":" not in Address.parse(address).host for address in replicas):
             # The name lists each replica in both families, and replicas prefer IPv4.
             silent = {address: why for address, why in silent.items() if ":" not in Address.parse(address).host}
         return replicas, silent, strangers
+
+    def _why_not_ours(self, strangers: list[Description]) -> str:
+        """Return a warning if the name lists a whole cluster of another service, which may be its former name."""
+        present = {each.incarnation for each in strangers}
+        for each in strangers:
+            if self._service is not None and each.service and each.has_data and _has_majority(each, present):
+                return OTHER_NAME.format(self._name, Address(each.service, self._service.port))
+        return ""
 
     def _why_not_yet(self, goal: Goal, replicas: dict[str, Description], silent: dict[str, str]) -> str:
         """Return what the command has to wait for, or ""."""
@@ -390,15 +402,6 @@ def _check_may_start(goal: Goal, replicas: dict[str, Description]) -> None:
                 "does not come back, run `quorate recover` to continue from a replica's data, `quorate restore FILE` "
                 "to continue from a backup, or `quorate init --start-over` to give it up"
             )
-
-
-def _why_not_ours(strangers: list[Description], name: str) -> str:
-    """Return a warning if the name lists a whole cluster of another service, which may be this one's former name."""
-    present = {each.incarnation for each in strangers}
-    for each in strangers:
-        if each.has_data and _has_majority(each, present):
-            return OTHER_NAME.format(name, each.service or "with a list of peers")
-    return ""
 
 
 def _has_majority(replica: Description, present: set[int]) -> bool:

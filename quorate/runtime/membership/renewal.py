@@ -16,6 +16,7 @@ from quorate.transport_zmq.wire.frame import Header
 from quorate.transport_zmq.wire.reports import Details
 
 from .charter import Lineage, Order, Pledge, Record
+from .discovery import Discovery
 from .origin import Parts
 
 # The requests.
@@ -34,6 +35,7 @@ class Description(NamedTuple):
 
     Attributes:
         service: the name that lists it; see `Details`.
+        neighbours: the addresses at which it has just found replicas of that service.
         clusters: the ids of the cluster whose data it has and of the one that it has heard of; 0 for none.
         log: the term and the index of its last entry.
         voters: the voter sets of its newest configuration, as incarnations.
@@ -48,6 +50,7 @@ class Description(NamedTuple):
     name: str
     incarnation: int
     service: str
+    neighbours: list[str]
     seats: int
     clusters: tuple[int, int]
     lineage: Lineage
@@ -91,7 +94,6 @@ class Renewal:
     """Keeps one replica's `Record`, and acts on it.
 
     Args:
-        service: returns the name that lists this replica, or "".
         is_stopping: returns whether the replica is about to stop.
 
     Attributes:
@@ -99,7 +101,7 @@ class Renewal:
     """
 
     def __init__(
-        self, parts: Parts, directory: Directory, service: Callable[[], str], is_stopping: Callable[[], bool]
+        self, parts: Parts, directory: Directory, discovery: Discovery | None, is_stopping: Callable[[], bool]
     ) -> None:
         self.must_restart = False
         self._parts = parts
@@ -107,7 +109,7 @@ class Renewal:
         self._actor = parts.actor
         self._settings = parts.settings
         self._directory = directory
-        self._service = service
+        self._discovery = discovery
         self._is_stopping = is_stopping
         self._file = directory.file(CHARTER)
         self._stored = Record.decode(self._file.read())
@@ -223,7 +225,8 @@ class Renewal:
         return Description(
             name=self._settings.name,
             incarnation=actor.incarnation,
-            service=self._service(),
+            service="" if self._discovery is None else self._discovery.name,
+            neighbours=[] if self._discovery is None else self._discovery.neighbours,
             seats=self._settings.replicas,
             clusters=(actor.cluster or configuration.cluster, self.record.met),
             lineage=self.lineage,
