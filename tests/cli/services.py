@@ -3,6 +3,7 @@
 import itertools
 import json
 import subprocess
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -12,6 +13,7 @@ from tests.support.daemons import free_ports, quorate
 from tests.support.waiting import until
 
 NAME = "web.test"
+REPLICA = Path(__file__).with_name("replica.py")
 PATIENCE_S = 90
 TIMEOUT = ("--timeout", "60")
 
@@ -50,7 +52,7 @@ class Service:
         (self.folder / "records.new").write_text(json.dumps(self.records))
         (self.folder / "records.new").replace(self.folder / "records")
 
-    def start(self, *names, arguments=(), **variables):
+    def start(self, *names, arguments=(), release=None, **variables):
         """Start replicas, each with the directory and the address that its name had before."""
         for name in names:
             host = self.hosts[name] = self.hosts.get(name) or f"127.0.0.{next(self._numbers)}"
@@ -64,7 +66,17 @@ class Service:
             self.records.setdefault(environment.get("QUORATE_DISCOVER", NAME).partition(":")[0], []).append(host)
             self.publish()
             with (self.folder / f"{name}.log").open("a") as log:
-                self.processes[name] = self._spawn(arguments, environment, stdout=log, stderr=log)
+                if release is None:
+                    self.processes[name] = self._spawn(arguments, environment, stdout=log, stderr=log)
+                else:
+                    program = release.with_environment(environment)
+                    self.processes[name] = program.start_file(REPLICA, cwd=self.folder, stdout=log, stderr=log)
+
+    def stop(self, name):
+        """Stop a replica gracefully."""
+        self.processes[name].terminate()
+        until(lambda: self.processes[name].poll() is not None, self.logs, PATIENCE_S)
+        self.kill(name)
 
     def kill(self, *names):
         for name in names:
