@@ -277,7 +277,7 @@ def test_errors_name_the_cause_and_the_remedy(shell, nodes):
         "no such file"
         in Shell("--endpoints", "a:1", "--key-file", "/none", "--server-key", "x")("get", "k", code=2).lower()
     )
-    assert "[default: 127.0.0.1:7201]" in " ".join(Shell()("get", "--help").split())
+    assert "QUORATE_DISCOVER, or else 127.0.0.1:7201]" in " ".join(Shell()("get", "--help").split())
     nowhere = Shell("--endpoints", "127.0.0.1:1", "--timeout", "0.1")
     assert "check that they run, and that endpoints and keys are right" in nowhere("put", "k", "1", code=3)
     assert nowhere.json("put", "k", "1", code=3)["error"] == "Unavailable"

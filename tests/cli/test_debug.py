@@ -33,7 +33,7 @@ def test_log_level_changes_at_run_time_and_dump_contains_no_user_data(tmp_path, 
     assert found["settings"]["log_level"] == "trace"
     assert [actor["actor"] for actor in found["actors"]] == ["NodeActor"]
     assert found["raft"]["timers_ms"]["role"] is not None
-    assert found["events"][0]["event"] == "RoleChanged"
+    assert [event["event"] for event in found["events"][:2]] == ["ConfigurationChanged", "RoleChanged"]
     assert "Applied" in {event["event"] for event in found["events"]}
     assert "confidential" not in printed
 

@@ -191,7 +191,7 @@ def test_long_ids_keep_the_part_that_differs(tmp_path, browser, pages, closing, 
     ids = [pattern.format(number) for number in range(3)]
     ports = free_ports(5)
     peers = ",".join(f"{id}=127.0.0.1:{port}" for id, port in zip(ids, (ports[0], *ports[3:]), strict=True))
-    daemon = closing(Daemon(ids[0], tmp_path, ports[:3], peers)).start()
+    daemon = closing(Daemon(ids[0], tmp_path, ports[:3], peers, ["--no-join"])).start()
     until(lambda: daemon.status)
     page = pages(daemon)
     page.until("#nodes", *ids)
