@@ -190,14 +190,15 @@ def test_diverged_state_is_kept_before_it_is_replaced(bank, leads):
 
 
 @pytest.mark.parametrize(("max_work_s", "is_ready"), [(30, True), (0.2, False)])
-def test_work_on_the_state_extends_a_start_up_to_a_limit(bank, max_work_s, is_ready):
+def test_work_on_the_state_extends_a_start_up_to_a_limit(bank, monkeypatch, max_work_s, is_ready):
+    monkeypatch.setattr("quorate.member.lifecycle.MAX_WORK_TIMEOUTS", max_work_s)  # the timeout is one second
     bank.stop(only="n3")
     worker = start(bank.service.sites["n3"], compiled(BANK + MIGRATE))
     bank.service.run(0.01)
 
     async def becomes_ready():
         try:
-            await worker.lifecycle.until_ready(1, max_work_s=max_work_s)
+            await worker.lifecycle.until_ready(1, is_start=True)
         except MemberNotReady:
             return False
         return True

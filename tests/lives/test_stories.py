@@ -112,7 +112,7 @@ def test_members_with_overlapping_lists_bootstrap_nothing(life):
     life.run(10 * E)
 
     assert not life.born_us
-    assert life.why_not_ready("n1").endswith("n3 lists other peers or witnesses")
+    assert "n3 lists other peers or witnesses; start them all" in life.why_not_ready("n1")
 
 
 @pytest.mark.contract("M18")
