@@ -198,7 +198,8 @@ def test_restored_cluster_uses_the_addresses_in_peers(tmp_path, closing, given):
 def test_cluster_continues_when_two_members_advertise_the_same_address(tmp_path, closing):
     daemons = trio(tmp_path, QUICK)
     for daemon in daemons:
-        daemon.start(options=("--advertise", daemons[0].address) if daemon.id != "n1" else ())
+        advertise = ("--advertise", daemons[0].address) if daemon.id != "n1" else ()
+        daemon.start(options=("--no-join", *advertise))  # no answer would reach a member that asks first
         closing(daemon)
     ready(*daemons)
 
