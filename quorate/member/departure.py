@@ -7,7 +7,7 @@ cluster, except close: calls are served to the end.
 2. If another worker of its server stays, this is a reload, and the member moves there.
 3. Otherwise the host stops. The member hands its seat to a learner, and with it the leadership.
 4. It lets requests and jobs drain. From then on it keeps its state saved, and leaves the lead to the other voters.
-5. If the process is still there after `LIVES_ON_S`, it undoes all this.
+5. If the process is still there `LIVES_ON_S` after the last notice, it undoes all this.
 """
 
 from __future__ import annotations
@@ -78,6 +78,7 @@ class Departure:
         self._new_workers = new_workers
         self._loop = process.launcher.loop
         self._began_s = self._loop.now_s()
+        self._noticed_s = self._began_s  # when the last notice came
         self._worked_s = self._began_s  # when a tick or a queue's job was last seen running
         self._has_moved_member = False
         self._prepared: Owner | None = None  # the owner whose member is ready for a kill
@@ -90,6 +91,12 @@ class Departure:
         self._loop.spawn(self._drain)
         self._loop.spawn(self._run)
 
+    def add_notice(self, notice: Notice) -> None:
+        """Count the time after which the process lives on from now, and act on the most urgent notice."""
+        self._noticed_s = self._loop.now_s()
+        if self.notice is not Notice.ENDS and notice is not Notice.TOLD:
+            self.notice = notice
+
     async def until_prepared(self) -> None:
         """Wait until the work has drained, and the member is as ready for the signal as the `notice` requires."""
         while self._is_on and not (self._has_drained and (self.notice is Notice.ENDS or self._is_saved)):
@@ -97,7 +104,7 @@ class Departure:
 
     @property
     def _is_on(self) -> bool:
-        return not self._process.is_over and self._age_s < LIVES_ON_S
+        return not self._process.is_over and self._loop.now_s() < self._noticed_s + LIVES_ON_S
 
     @property
     def _age_s(self) -> float:

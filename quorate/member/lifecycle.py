@@ -489,8 +489,7 @@ class Lifecycle:
         if self._departure is None or self._departure.is_over:
             self._departure = Departure(self.process, self._jobs, self.workforce, new_workers)
             self._departure.begin()
-        if self._departure.notice is not Notice.ENDS and notice is not Notice.TOLD:
-            self._departure.notice = notice
+        self._departure.add_notice(notice)
         return self._departure
 
     def notify(self, notice: Notice) -> None:

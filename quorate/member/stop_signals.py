@@ -51,8 +51,13 @@ class _Watch:
         with self.lock:
             self._listeners.remove(listener)
             if not self._listeners:
-                for tap in self.taps.values():
-                    tap.disarm()
+                self._disarm()
+
+    def _disarm(self) -> None:
+        """Remove the taps. One that is covered has to keep working, for the library that may restore it."""
+        for tap in self.taps.values():
+            if not tap.is_covered:
+                tap.disarm()
 
     @contextmanager
     def replacing_handler(self, tap: Tap) -> Iterator[None]:
@@ -82,7 +87,10 @@ class _Watch:
             if arrivals:
                 continue
             with self.lock:
-                if not self._listeners and not self._wait(0):
+                if not self._listeners:
+                    self._disarm()
+                is_needed = self._listeners or any(tap.is_armed for tap in self.taps.values())
+                if not is_needed and not self._wait(0):
                     self._has_thread = False
                     return
                 for tap in self._wanted():
@@ -107,7 +115,9 @@ class _Watch:
     def _on_signal(self, tap: Tap, arrival: Arrival) -> None:
         with self.lock:
             tap.take(arrival)
-            is_held = arrival is not Arrival.PASSED and not (arrival is Arrival.FATAL and signals.drops_unhandled())
+            # A handler that covers the tap has dealt with the signal, and has called the tap only as its predecessor.
+            is_handled = arrival is Arrival.PASSED or tap.is_covered
+            is_held = not is_handled and not (arrival is Arrival.FATAL and signals.drops_unhandled())
             if is_held:
                 self._held[tap] = arrival
                 tap.disarm()

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from enum import Enum, auto
 from functools import cache, wraps
+from pathlib import Path
 from typing import Any
 
 _ACTION_BYTES = 256  # more than any system's `struct sigaction`, which begins with the handler
@@ -85,15 +86,32 @@ class Tap:
         if action.handler != _tap_handler():
             action.install(self.number)  # `unregister` has put back a handler that the program had replaced
 
+    @property
+    def is_armed(self) -> bool:
+        return self._replaced is not None
+
+    @property
+    def is_covered(self) -> bool:
+        """Whether C code has put a handler in front of the tap. It may have kept the tap's, to call or restore it."""
+        if self._replaced is None:
+            return False
+        handler = _Action.of(self.number).handler
+        if self._is_chained and handler == self._replaced.handler:
+            return False  # `faulthandler` puts it back for the moment in which it passes a signal on
+        return handler != _tap_handler()
+
     def repair(self) -> None:
-        """Get in front again of a handler that C code has installed. Call this regularly, but not after an arrival."""
+        """Get in front again of gevent's or uWSGI's handler. Call this regularly, but not after an arrival.
+
+        Any other stays in front, since its library could not restore the tap as it was.
+        """
         replaced = self._replaced
         handler = _Action.of(self.number).handler
-        if replaced is not None and self._is_chained and handler == replaced.handler:
-            return  # `faulthandler` puts it back for the moment in which it passes a signal on
-        if replaced is None or handler != _tap_handler():
+        if replaced is None or (self.is_covered and (self._holds or _is_gevents(handler))):
             self.disarm()
             self.arm(may_chain=False)  # that handler may call ours, and the two would then call each other for ever
+        elif handler != _tap_handler():
+            return
         elif self._has_passed:
             _set_interrupts(self.number, replaced.interrupts)  # `faulthandler` resets this at each signal
         self._has_passed = False
@@ -175,6 +193,13 @@ def _unregister(number: int) -> None:
 def _set_interrupts(number: int, interrupts: bool) -> None:
     if sys.platform != "win32":
         signal.siginterrupt(number, interrupts)
+
+
+def _is_gevents(handler: int) -> bool:
+    """Whether a handler's address lies in one of gevent's libraries."""
+    info = (ctypes.c_char_p * 4)()  # a `Dl_info`, which begins with the library's path
+    _libc().dladdr(ctypes.c_void_p(handler), info)
+    return "gevent" in Path(os.fsdecode(info[0] or b"")).parts[-3:]
 
 
 @cache

@@ -119,6 +119,28 @@ def test_handler_of_the_program_runs_once_and_the_member_notices_too(tmp_path, n
     assert run(tmp_path, program) == ["handled"]
 
 
+# What a C library does that installs a handler for a while.
+BORROWED = """
+import ctypes
+from quorate.member import stop_signals
+libc = ctypes.CDLL(None)
+previous = ctypes.create_string_buffer(256)
+member.start()
+libc.sigaction(signal.SIGTERM, None, previous)
+libc.signal(signal.SIGTERM, libc.getpid)
+time.sleep(3 * stop_signals.POLL_S)
+{meanwhile}
+libc.sigaction(signal.SIGTERM, previous, None)
+terminate()
+time.sleep(30)
+"""
+
+
+@pytest.mark.parametrize("meanwhile", ["", pytest.param("member.close()", marks=pytest.mark.extended)])
+def test_library_can_restore_the_handler_that_it_has_replaced(tmp_path, meanwhile):
+    run(tmp_path, BORROWED.format(meanwhile=meanwhile), status=-signal.SIGTERM)
+
+
 def test_children_die_at_once_and_their_parent_notices_nothing(tmp_path):
     program = """
 import subprocess, warnings
