@@ -111,7 +111,7 @@ class Plan:
         else:
             lines.append(f"{name} starts an empty cluster.")
         if self.needs_confirmation:
-            lines.append("Each replica that has older data, now or when it returns, sets that aside and joins.")
+            lines.append("Each replica, also one that returns later with newer writes, sets its data aside and joins.")
         return "\n".join(lines)
 
 
@@ -430,6 +430,11 @@ def _why_not_start(goal: Goal, replicas: dict[str, Description], name: object) -
 
 def _why_not_recover(replicas: dict[str, Description]) -> str:
     survivor = replicas[_choose_founder(Goal.RECOVER, replicas)]
+    if not any(each.has_data or each.known_ids for each in replicas.values()):
+        raise FoundingFailed(
+            "nothing was changed: no replica has any data; run `quorate restore FILE` to start from a backup or, if "
+            "the service is new, `quorate init`"
+        )
     if not survivor.has_data:
         raise FoundingFailed(
             "nothing was changed: no replica has any data; run `quorate restore FILE` to start from a backup, or "
