@@ -26,9 +26,11 @@ def staying_alive(address: Address) -> Iterator[None]:
 
 
 def _answer(environment: dict[str, Any], start_response: Callable[..., Any]) -> list[bytes]:
-    status, body = "503 Service Unavailable", b"not ready: it is replacing its data\n"
+    status = "503 Service Unavailable"
+    body = b"not ready: it is replacing its data\n"
     if environment["PATH_INFO"] == "/livez":
-        status, body = "200 OK", b"alive\n"
+        status = "200 OK"
+        body = b"alive\n"
     headers = {"Content-Type": "text/plain; charset=utf-8", "Content-Length": str(len(body)), "Connection": "close"}
     start_response(status, list(headers.items()))
     return [] if environment["REQUEST_METHOD"] == "HEAD" else [body]
