@@ -81,6 +81,25 @@ def test_one_off_process_at_the_address_of_a_former_replica_gets_no_seat(platfor
     assert shell in platform.committed.learners
 
 
+def test_recovery_passes_over_no_survivor_for_a_lost_answer(platform):
+    start(platform, 5)
+    lose(platform, platform.committed.voters[:2])
+    platform.stale = ["10.0.0.99"]  # the command waits six timeouts for this one
+    platform.publish()
+    run(platform, 3)
+    command = platform.command(RECOVER)
+    run(platform, 4)
+
+    survivor = platform.service.deployed[0]
+    address = platform.addresses[survivor]
+    platform.addresses[survivor] = "10.0.0.98"
+    run(platform, 4)
+    platform.addresses[survivor] = address
+    platform.wait(lambda: not command.is_confirmed and "it has made no plan")
+
+    assert len(command.survivors) == 3
+
+
 def test_replica_remembers_across_a_restart_that_it_has_met_a_cluster(platform):
     site = platform.service.sites[meet_cluster_and_lose_it(platform)]
     site.lose_power()

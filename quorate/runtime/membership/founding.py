@@ -150,6 +150,7 @@ class Founding:
         self._on_wait = on_wait
         self._addresses = list(peers)  # all that it has ever seen
         self._grown_s = loop.now_s()  # when it saw the last new one
+        self._answered_s: dict[str, float] = {}  # when each of them last answered
         self._name = ""  # the service's, as the name server qualifies it
         self._lookup_problem = ""
         self._until_s = 0.0
@@ -227,6 +228,7 @@ class Founding:
         replicas: dict[str, Description] = {}
         silent = {}
         strangers = []
+        self._answered_s |= {at: self._loop.now_s() for at, each in outcomes.items() if isinstance(each, Description)}
         for address, outcome in outcomes.items():
             if isinstance(outcome, str):
                 silent[address] = outcome
@@ -256,7 +258,8 @@ class Founding:
         name = self._service or "the list of peers"
         if not self._addresses:
             return self._lookup_problem or f"this host has no route to any address of {name}"
-        waited_s = self._loop.now_s() - self._grown_s
+        # One lost answer is no silence: that replica may be the most advanced, or the one that another command shares.
+        waited_s = self._loop.now_s() - max([self._grown_s, *(self._answered_s.get(each, 0) for each in silent)])
         may_pass_over = goal is not Goal.INIT and replicas and waited_s >= GRACE_SETTLES * self._settle_s
         if silent and not may_pass_over:
             reasons = "; ".join(f"{address}: {why}" for address, why in silent.items())
