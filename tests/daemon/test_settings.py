@@ -26,6 +26,7 @@ VALUES = {
     "http": ("127.0.0.1:1", "off", "127.0.0.1:3"),
     "peers": ("a=h:1,b=h:2", "a=h:1", "a=[::1]:1"),
     "discover": ("web:1", "web.example:2", "[::1]:3"),
+    "former-discover": ("old:1", "old.example:2", "[::1]:3"),
     "replicas": ("1", "3", "5"),
     "witnesses": ("a", "a,b", "c"),
     "witness": ("true", "yes", "1"),

@@ -98,7 +98,8 @@ def test_release_name_is_always_rendered_as_a_string(name):
 
 def test_schema_knows_every_setting_that_the_chart_does_not_set():
     schema = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
-    of_membership = {"discover", "replicas", "remove-absent-after-ms"}  # which the chart's controller manages
+    # The chart's controller manages the membership.
+    of_membership = {"discover", "former-discover", "replicas", "remove-absent-after-ms"}
     others = PER_MEMBER | OF_ENCRYPTION | of_membership
     assert {*schema["properties"]["settings"]["propertyNames"]["enum"]} == BY_NAME.keys() - others
 
