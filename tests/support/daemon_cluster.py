@@ -136,7 +136,8 @@ def hand_over(client, daemons, target):
         if leader_of(daemons) is target:
             return True
         with suppress(TransferRefused, TransferFailed, OutcomeUnknown):
-            client.cluster.transfer_leadership(target.id, T)
+            # One without the code in force passes the lead on at once, so a poll would rarely see it lead.
+            return client.cluster.transfer_leadership(target.id, T) == target.id
         return False
 
     until(leads, f"does {target.id} lead")
