@@ -42,6 +42,9 @@ RELEASE_LEVEL = 7
 TRANSACTION_LEVEL = 8
 """The first level at which a typed machine's command takes effect completely or not at all."""
 
+STOP_LEVEL = 8
+"""The first level at which a configuration may have a root and a stop."""
+
 HIGHEST_LEVEL = 10_000
 
 

@@ -14,6 +14,8 @@ MAX_ADDRESS_LENGTH = 255
 _MAX_PRIORITY = const(1000)
 MAX_INCARNATION = (1 << 64) - 1
 _LEVEL = const("level ")  # precedes the feature level in an encoded configuration; the base level is left out
+_ROOT = const("root ")  # these follow the level, unless they are 0
+_STOP = const("stop ")
 
 
 class Configuration:
@@ -32,6 +34,8 @@ class Configuration:
             (contract E12).
         cluster: the id of the cluster, 1 to 2**64 - 1; 0 if it has none yet.
         feature_level: the feature level in force (contract M10), 1 to 10,000.
+        root: if the cluster continues another from a bucket, the id of the first in that line; else 0 (contract M28).
+        stop_index: the index of the entry that has stopped the cluster; 0 while it may serve (contract M27).
 
     Raises:
         InvalidConfig: an id is malformed or listed twice, there is no voter, witnesses alone form a majority, an
@@ -52,6 +56,8 @@ class Configuration:
         "members",
         "outgoing",
         "priorities",
+        "root",
+        "stop_index",
         "voters",
         "witnesses",
     )
@@ -67,6 +73,8 @@ class Configuration:
         priorities: "dict[str, int] | None" = None,
         cluster: int = 0,
         feature_level: int = BASE_LEVEL,
+        root: int = 0,
+        stop_index: int = 0,
     ) -> None:
         self.voters = _checked("voters", voters)
         self.outgoing = _checked("outgoing", outgoing)
@@ -97,12 +105,15 @@ class Configuration:
             witnesses_in_it = [voter for voter in half if voter in self.witnesses]
             if 2 * len(witnesses_in_it) > len(half):
                 raise InvalidConfig("witnesses", tuple(witnesses_in_it), "at most half of the voters")
-        if not (cluster == 0 or _is_incarnation(cluster)):
-            raise InvalidConfig("cluster", cluster, "an integer from 0 to 2**64 - 1")
+        for field, number in (("cluster", cluster), ("root", root), ("stop_index", stop_index)):
+            if not (number == 0 or _is_incarnation(number)):
+                raise InvalidConfig(field, number, "an integer from 0 to 2**64 - 1")
         if not is_level(feature_level):
             raise InvalidConfig("feature_level", feature_level, f"an integer from {BASE_LEVEL} to {HIGHEST_LEVEL}")
         self.cluster = cluster
         self.feature_level = feature_level
+        self.root = root
+        self.stop_index = stop_index
 
     @classmethod
     def first(cls, member: str, configuration: "Configuration | None") -> "Configuration":
@@ -181,8 +192,11 @@ class Configuration:
         priorities: "dict[str, int] | None" = None,
         cluster: "int | None" = None,
         feature_level: "int | None" = None,
+        stop_index: "int | None" = None,
     ) -> "Configuration":
         """Return a copy with some parts replaced; attributes of former members are removed.
+
+        With another `cluster`, the copy continues no other cluster, and is not stopped.
 
         Raises:
             InvalidConfig: as for the constructor.
@@ -192,6 +206,9 @@ class Configuration:
         learners = self.learners if learners is None else learners
         members = united(voters + outgoing, learners)
         witnesses = self.witnesses if witnesses is None else witnesses
+        is_same_cluster = cluster in (None, self.cluster)
+        if stop_index is None:
+            stop_index = self.stop_index if is_same_cluster else 0
         return Configuration(
             voters,
             outgoing,
@@ -202,6 +219,8 @@ class Configuration:
             _only(members, self.priorities if priorities is None else priorities),
             self.cluster if cluster is None else cluster,
             self.feature_level if feature_level is None else feature_level,
+            self.root if is_same_cluster else 0,
+            stop_index,
         )
 
     def left(self) -> "Configuration":
@@ -216,9 +235,11 @@ class Configuration:
         The feature level comes first, unless it is the base level. Every release can read it there, even if later
         levels change the format of the rest.
         """
-        texts = [str(self.cluster)]
-        if self.feature_level > BASE_LEVEL:
-            texts.insert(0, _LEVEL + str(self.feature_level))
+        texts = [_LEVEL + str(self.feature_level)] if self.feature_level > BASE_LEVEL else []
+        for label, number in ((_ROOT, self.root), (_STOP, self.stop_index)):
+            if number:
+                texts.append(label + str(number))
+        texts.append(str(self.cluster))
         for member in self.members:
             parts = ""
             for letter, ids in self._parts():
@@ -274,11 +295,11 @@ class Configuration:
             end = colon + 1 + length
             texts.append(data[colon + 1 : end].decode())
             at = end
-            if len(texts) > 2 + 5 * MAX_MEMBERS:
+            if len(texts) > 4 + 5 * MAX_MEMBERS:
                 raise ValueError("there are too many members")
-        level = BASE_LEVEL
-        if texts[0].startswith(_LEVEL):
-            level = int(texts.pop(0)[len(_LEVEL) :])
+        level = _take_labelled(texts, _LEVEL, BASE_LEVEL)
+        root = _take_labelled(texts, _ROOT, 0)
+        stop_index = _take_labelled(texts, _STOP, 0)
         parts: "dict[str, list[str]]" = {"v": [], "o": [], "l": [], "w": []}
         incarnations = {}
         priorities = {}
@@ -296,7 +317,10 @@ class Configuration:
             if texts[i + 4]:
                 addresses[member] = texts[i + 4]
         ids = [tuple(parts[letter]) for letter in "volw"]
-        return cls(ids[0], ids[1], ids[2], ids[3], addresses, incarnations, priorities, int(texts[0]), level)
+        cluster = int(texts[0])
+        return cls(
+            ids[0], ids[1], ids[2], ids[3], addresses, incarnations, priorities, cluster, level, root, stop_index
+        )
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Configuration) and self._key() == other._key()
@@ -312,6 +336,8 @@ class Configuration:
             self.priorities,
             self.cluster,
             self.feature_level,
+            self.root,
+            self.stop_index,
         )
 
     def __hash__(self) -> int:
@@ -325,8 +351,9 @@ class Configuration:
             said = getattr(self, name)
             if said:
                 shown += f", {name}={ {member: said[member] for member in sorted(said)}!r}"
-        if self.cluster:
-            shown += f", cluster={self.cluster}"
+        for name in ("cluster", "root", "stop_index"):
+            if getattr(self, name):
+                shown += f", {name}={getattr(self, name)}"
         if self.feature_level > BASE_LEVEL:
             shown += f", feature_level={self.feature_level}"
         return f"Configuration({shown})"
@@ -385,6 +412,10 @@ class Configurations:
         """Discard the configurations that were already superseded at `index`."""
         while len(self._known) > 1 and self._known[1][0] <= index:
             self._known.pop(0)
+
+
+def _take_labelled(texts: "list[str]", label: str, default: int) -> int:
+    return int(texts.pop(0)[len(label) :]) if texts[0].startswith(label) else default
 
 
 def _level_in_front(data: bytes) -> int:

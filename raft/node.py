@@ -66,9 +66,11 @@ class Node:
         dropped: the number of dropped messages, by reason.
         tracer: creates events for observers; creates none until `tracer.listen` is called.
         yield_reason: why a server refuses commands and reads, if its cluster arose by accident (contract M19).
+        is_cleared: False while a server has yet to learn that its cluster may serve from its bucket (contract M28).
     """
 
     yield_reason = ""
+    is_cleared = True
 
     def __init__(
         self,
@@ -148,8 +150,14 @@ class Node:
         if self.role.deadline is not None and now >= self.role.deadline:
             self.role.on_deadline(now)
 
+    def is_held(self) -> bool:
+        """Whether the cluster must not serve, because another may have taken its place (contract M27, M28)."""
+        return not self.is_cleared or self.configuration.stop_index > 0
+
     def may_propose(self) -> bool:
         """Whether `propose` is allowed."""
+        if self.is_held():
+            return False
         return self.gate is None or bool(self.gate.may_propose())  # type: ignore[attr-defined]  # see `gate`
 
     def propose(self, data: bytes, now: int) -> int:

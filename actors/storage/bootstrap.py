@@ -19,7 +19,7 @@ from quorate.actors.machine import make_machine, takes_snapshots
 from quorate.raft.changes import is_plain
 from quorate.raft.errors import InvalidConfig
 from quorate.raft.machines.protocols import StateMachine
-from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.members.recovery import SKIPPED, continue_stopped_cluster
 from quorate.raft.membership import MAX_INCARNATION, Configuration, is_id
 from quorate.raft.snapshot import Snapshot
 from quorate.raft.storage.errors import DamagedStorage, StorageError
@@ -158,6 +158,14 @@ def restore_member(file: Path, folder: Path, node: str, address: str, machine: C
         _check_loads(machine, source.pieces)
         (identity,) = new.identities
         _create(folder, identity, new.snapshot, iter(new.content(source.pieces, machine)()))
+
+
+def continue_member(file: Path, folder: Path, node: str, address: str, cluster: int) -> None:
+    """Like `restore_member`, for the backup of a cluster that has stopped. No number of its state machine changes."""
+    with opened_backup(file) as source:
+        incarnation = _random_incarnation()
+        snapshot = continue_stopped_cluster(source.snapshot, node, incarnation, address, cluster)
+        _create(folder, Identity(node, incarnation, False, snapshot.configuration.encode()), snapshot, source.pieces())
 
 
 def verify_backup(file: str | Path | BinaryIO, *, machine: Callable[[], StateMachine] | None = None) -> BackupFile:

@@ -31,7 +31,7 @@ from quorate.raft.storage.snapshots import is_snapshot
 from quorate.system import files
 from quorate.system.paths import exists, is_dir
 
-from .bootstrap import restore_member
+from .bootstrap import continue_member, restore_member
 from .member_backup import backup_directory
 from .ownership import REPLACED, identity_of, member_files
 from .real_disk import (
@@ -74,6 +74,11 @@ def receive(directory: Path, offset: int, chunk: bytes) -> None:
 def from_backup(directory: Path, node: str, address: str, machine: Callable[[], StateMachine], folder: Path) -> None:
     """A `Build` that restores the backup which the directory has received. Raises what `restore_member` does."""
     restore_member(directory / RENEWAL / _RECEIVED, folder, node, address, machine)
+
+
+def from_complete_backup(directory: Path, node: str, address: str, cluster: int, folder: Path) -> None:
+    """A `Build` that continues from the backup which the directory has received. Raises what `continue_member` does."""
+    continue_member(directory / RENEWAL / _RECEIVED, folder, node, address, cluster)
 
 
 def from_survivor(directory: Path, node: str, address: str, machine: Callable[[], StateMachine], folder: Path) -> None:

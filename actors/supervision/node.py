@@ -231,6 +231,11 @@ class NodeActor(GeventActor, NodeView):
         """Announce a stop to the other replicas of a typed machine; return whether to wait for a switch of code."""
         return isinstance(self._raft, TypedActor) and self._raft.hand_over_code()
 
+    @property
+    def has_code_in_force(self) -> bool:
+        """Whether this leader's release has taken the state over; always so without a typed machine."""
+        return not isinstance(self._raft, TypedActor) or self._raft.has_code_in_force()
+
     def take_last_snapshot(self) -> bool:
         """Ask for a snapshot of a typed machine, so that the next start replays nothing; return whether to wait."""
         return isinstance(self._raft, TypedActor) and self._raft.take_last_snapshot()

@@ -6,6 +6,7 @@ from typing import Any
 
 from quorate.actors.machine_stack import ReplayGuard
 from quorate.actors.ports import Clock
+from quorate.raft.entries import CONFIGURATION
 from quorate.raft.errors import ChangeRefused
 from quorate.raft.machines.revocations import Revocations
 from quorate.raft.machines.session_table import SessionLimits
@@ -40,7 +41,7 @@ class NodeView:
             # Only entries up to the last certain state count. Under load, the batch that restores a fetched state may
             # already contradict it.
             index = min(index, self._replay.typed.release.trust.base_index)
-        if not index or node.snapshots.restoring is not None:
+        if not index or node.snapshots.restoring is not None or node.is_held():
             return
         if self._stored is None:  # it may be replacing a lost disk, so it has to catch up with the leader
             is_added = log.configurations.at(index).has(node.id, self.incarnation)
@@ -138,6 +139,37 @@ class NodeView:
         self._node.yield_reason = reason
         self._tick()
 
+    @property
+    def is_held(self) -> bool:
+        """Whether the node serves nothing, because its cluster has stopped, or it is not cleared."""
+        return self._node.is_held()
+
+    @property
+    def is_cleared(self) -> bool:
+        return self._node.is_cleared
+
+    def set_cleared(self, is_cleared: bool) -> None:
+        """Say whether the cluster is known to be the one that may serve from the member's bucket (contract M28)."""
+        self._node.is_cleared = is_cleared
+        self._tick()
+
+    @property
+    def may_reconfigure(self) -> bool:
+        """Whether this node leads, has committed in its term, and has no change in progress (contract M2)."""
+        node = self._node
+        leader = node.leading
+        if leader is None or node.transfer is not None or leader.reconfiguration.is_busy:
+            return False
+        return node.log.commit_index >= max(leader.first_index, node.log.configurations.newest_index)
+
+    def set_stopped(self, is_stopped: bool) -> None:
+        """Append a stop, or the entry that resumes (contract M27). The node must be one that `may_reconfigure`."""
+        node = self._node
+        assert node.leading is not None
+        configuration = node.configuration.replaced(stop_index=node.log.last_index + 1 if is_stopped else 0)
+        node.leading.append(CONFIGURATION, configuration.encode(), node.pass_time(self._clock.now_ms()))
+        self._tick()
+
     def has_acknowledged(self, follower: str) -> bool:
         """Whether this node leads, and a follower has acknowledged any entry in its term."""
         leader = self._node.leading
@@ -213,6 +245,13 @@ class NodeView:
     def cluster(self) -> int:
         """The cluster id; 0 until the node knows that the id is committed (contract M9)."""
         return self._node.identity.cluster
+
+    @property
+    def root(self) -> int:
+        """The id by which programs know the cluster, and which a continuation keeps (contract M28); 0 like `cluster`."""
+        node = self._node
+        cluster = node.identity.cluster
+        return (node.configuration.root or cluster) if node.configuration.cluster == cluster else cluster
 
     @property
     def incarnation(self) -> int:

@@ -31,8 +31,8 @@ class NodeSignals:
     """The signals of one node. A write fires only `batch`, so listen to that one only while waiting for something.
 
     Attributes:
-        role: the node's role, leader, vote or cluster id has changed, or whether it is removed, yields or transfers its
-            leadership.
+        role: the node's role, leader, vote or cluster id has changed, or whether it is removed, yields, is held or
+            transfers its leadership.
         contact: the node leads, and has sent its regular heartbeats or received responses. Reads cause many rounds, so
             this may lag by a quarter of a heartbeat interval, which only understates the contact.
         periodic: a quarter of an election timeout has passed. This waits for a batch, so it wakes no idle member.
@@ -54,7 +54,8 @@ class NodeSignals:
         """Fire the signals for what a batch has changed."""
         identity = node.identity
         is_removed = identity.removal.was_notified and identity.removal.is_removed
-        role = node.role, node.role.leader, node.vote, identity.cluster, is_removed, node.yield_reason, node.transfer
+        serving = node.yield_reason, node.is_cleared, node.configuration.stop_index
+        role = node.role, node.role.leader, node.vote, identity.cluster, is_removed, serving, node.transfer
         if role != self._role:
             self._role = role
             self.role.fire()

@@ -97,7 +97,7 @@ class ChangeSignal:
         """Publish a new version, and stop listening to batches until a subscription waits again."""
         node = self._process.node
         has_caught_up = node.has_replayed and node.current_ms is not None
-        version = (node.cluster, node.applied_index)
+        version = (node.root, node.applied_index)
         if has_caught_up and node.applied_index and version != self._version:
             self._version = version
             node.signals.batch.discard(self._look)

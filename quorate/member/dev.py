@@ -22,6 +22,7 @@ MAX_ENTRY_BYTES = 1088 * 1024  # fits the store's largest value; the log reserve
 SNAPSHOT_BYTES = 4 * 1024 * 1024
 
 OF_REAL_CLUSTERS = (
+    "bucket",
     "discover",
     "replicas",
     "peers",

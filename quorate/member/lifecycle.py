@@ -508,7 +508,7 @@ class Lifecycle:
     def stop(self) -> None:
         """Hand the member over or detach from it, and release everything. Idempotent."""
         self._is_open = False
-        timeout_s = self.settings.handover_timeout_s + self.settings.stop_timeout_ms / 1000 + FLUSH_S
+        timeout_s = self.settings.departure_timeout_s + self.settings.stop_timeout_ms / 1000 + FLUSH_S
         try:
             background.call(self._stop, timeout_s)
         except background.Late:
@@ -607,7 +607,7 @@ class Lifecycle:
         actor = None if self.runtime is None else self.runtime.actor
         with suppress(background.Late, KeyboardInterrupt, SystemExit):
             self._jobs.stop_at_exit(EXIT_JOBS_S)
-            background.call(stop, self.settings.handover_timeout_s + timeout_s + EXIT_FLUSH_S)
+            background.call(stop, self.settings.departure_timeout_s + timeout_s + EXIT_FLUSH_S)
         if actor is not None and actor.needs_last_snapshot:
             with suppress(OSError):
                 os.write(2, f"quorate: {explain_missing_snapshot(actor, remedy)}\n".encode(errors="replace"))

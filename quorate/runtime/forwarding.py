@@ -39,7 +39,7 @@ class MemberNode(Protocol):
     signals: NodeSignals
 
     @property
-    def cluster(self) -> int: ...
+    def root(self) -> int: ...
 
     @property
     def configuration(self) -> Configuration: ...
@@ -270,7 +270,7 @@ class MemberConnection(NodeConnection):
             address = Address.parse(forwarding.address(member))
         except InvalidAddress:
             address = Address(member, 0)
-        super().__init__(forwarding.network, address, [], lambda *_: forwarding.actor.cluster, lambda: None)
+        super().__init__(forwarding.network, address, [], lambda *_: forwarding.actor.root, lambda: None)
         self.member = member
         self._route = 0
         self._parts = bytearray()

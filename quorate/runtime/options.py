@@ -40,6 +40,7 @@ _HOST = re.compile("[A-Za-z0-9._-]{1,255}")
 _COLLECTOR = re.compile(
     r"https?://(?P<place>(?:[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(?P<port>:[0-9]+)?)(?:/[A-Za-z0-9._~%/-]*)?"
 )
+_BUCKET = re.compile(r"s3://[A-Za-z0-9._-]{1,255}(?:/[A-Za-z0-9!._*'()=+-]{1,128}){0,6}")
 _FRACTION = re.compile(r"\+?[0-9]{1,9}(?:\.[0-9](?:_?[0-9]){0,17})?(?:[eE][+-]?[0-9]{1,3})?")
 
 
@@ -185,6 +186,17 @@ def optional_service(text: str) -> Address | None:
         return None if text.lower() == OFF else address(reachable(text))
     except Unreadable:
         raise Unreadable(f"a DNS name and the replicas' peer port, for example web:7101, or {OFF}", text) from None
+
+
+def optional_bucket(text: str) -> str | None:
+    """Parse the URL of a bucket and a prefix, and return it without a final slash; None for "off"."""
+    if text.lower() == OFF:
+        return None
+    url = text.removesuffix("/")
+    if _BUCKET.fullmatch(url) and not {".", ".."}.intersection(url.split("/")):
+        return url
+    shown = "***" if "@" in text or "?" in text else text
+    raise Unreadable(f"s3://BUCKET/PREFIX, or {OFF}; the address of another store belongs in AWS_ENDPOINT_URL", shown)
 
 
 def optional_collector(text: str) -> str | None:
@@ -381,6 +393,22 @@ OPTIONS = (
         "N",
         "Number of voters that the cluster keeps, usually 3. Further members are learners, which take the seats of "
         "voters that stop or stay absent. With 0, every member that joins becomes a voter.",
+    ),
+    Option(
+        "bucket",
+        optional_bucket,
+        OFF,
+        "URL",
+        "Where the cluster keeps its backups, and continues from after all members have stopped: s3://BUCKET/PREFIX. "
+        "Credentials and AWS_ENDPOINT_URL are taken as AWS's tools take them. Needs the extra bucket.",
+    ),
+    Option(
+        "bucket-accept-loss",
+        flag,
+        "false",
+        "",
+        "After all members were killed, let empty ones restore the newest backup by themselves, without the writes "
+        "after it. If DNS hides a running cluster from them, they then replace it.",
     ),
     Option(
         "witnesses",

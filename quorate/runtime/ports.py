@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from quorate.actors.metrics.registry import Histogram
     from quorate.actors.tracing.member import MemberTracing
 
+    from .bucket.port import Bucket
+
 
 class MemberRunner(Runner, Protocol):
     """Runs a member's node, and the tasks beside it."""
@@ -76,6 +78,7 @@ class Source(StrEnum):
     NOTHING = auto()
     SURVIVOR = auto()  # its own snapshot and whole log, as for `quorate recover`
     BACKUP = auto()  # the file that `receive_backup` has stored
+    COMPLETE_BACKUP = auto()  # likewise, from a cluster that has stopped; see `continue_stopped_cluster`
 
 
 class RenewalFailed(Exception):
@@ -94,12 +97,12 @@ class Directory(Protocol):
     async def receive_backup(self, offset: int, chunk: bytes) -> None:
         """Durably store a part of a backup file for `renew`, and drop what was stored behind it; or raise `OSError`."""
 
-    def renew(self, incarnation: int, source: Source, address: str) -> None:
+    def renew(self, incarnation: int, source: Source, address: str, cluster: int) -> None:
         """Set the data with this incarnation aside, between two runs of the member. Other tasks run meanwhile.
 
         With `NOTHING` the directory is then empty. Otherwise it holds a restored cluster, whose only member is this
-        one, at `address`. The file `CHARTER` stays. A second call completes what a crash has interrupted, and otherwise
-        does nothing.
+        one, at `address`. Only with `COMPLETE_BACKUP` is its id given, as `cluster`. The file `CHARTER` stays. A second
+        call completes what a crash has interrupted, and otherwise does nothing.
 
         Raises:
             RenewalFailed: the source cannot be restored, and the directory is as it was.
@@ -260,6 +263,7 @@ class Ports:
         new_spare: creates a replica for an audit or a trial; see `Guards`.
         watch_loop: starts a watchdog that reports when the loop is blocked.
         observer: gets the node's events before any part of the member does.
+        open_bucket: returns the store at the `bucket` setting, without a request; called only if that is set.
     """
 
     loop: Loop
@@ -275,4 +279,5 @@ class Ports:
     new_spare: Callable[[], SessionMachine] | None = None
     watch_loop: Callable[[], LoopWatch] | None = None
     observer: Observer | None = None
+    open_bucket: Callable[[], Bucket] | None = None
     resolver: Resolver = field(default_factory=SystemResolver)

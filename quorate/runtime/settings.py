@@ -43,6 +43,7 @@ SECRET = "secret"  # not an option: a flag would show it to every user of the ho
 MIN_ABSENCE_TIMEOUTS = 3  # with less, a member could not tell its removal for absence from one by an operator
 ABSENCE_TIMEOUTS = 5
 HANDOVER_TIMEOUTS = 5
+UPLOAD_TIMEOUTS = 20  # for the last backup
 
 _CONFIG_FIELDS = (
     "election_timeout_ms",
@@ -87,6 +88,8 @@ class Settings:
     discover: Address | None
     former_discover: Address | None
     replicas: int
+    bucket: str | None
+    bucket_accept_loss: bool
     witnesses: tuple[str, ...]
     witness: bool
     join: bool | str
@@ -163,7 +166,23 @@ class Settings:
     @property
     def handover_timeout_s(self) -> float:
         """The time limit for handing over a seat, which comes before `stop_timeout_ms`."""
-        return HANDOVER_TIMEOUTS * self.election_timeout_ms / 1000 if self.replicas else 0.0
+        return HANDOVER_TIMEOUTS * self.election_timeout_ms / 1000 if self.replicas or self.bucket else 0.0
+
+    @property
+    def drain_timeout_s(self) -> float:
+        """For how long the last stop of a cluster with a bucket waits for requests and jobs."""
+        return 2 * self.stop_timeout_ms / 1000
+
+    @property
+    def departure_timeout_s(self) -> float:
+        """The time limit for all that comes before `stop_timeout_ms`: the handover, or else the cluster's last stop."""
+        last_stop_s = self.drain_timeout_s + UPLOAD_TIMEOUTS * self.election_timeout_ms / 1000 if self.bucket else 0.0
+        return self.handover_timeout_s + last_stop_s
+
+    @property
+    def seats(self) -> int:
+        """The number of voters that the cluster is meant to have."""
+        return self.replicas or len(self.peers)
 
     @property
     def session_limits(self) -> SessionLimits:
@@ -211,6 +230,8 @@ def settle(given: Mapping[str, Given]) -> Settings:
     may_bootstrap = _may_bootstrap(values, given)
     if values["replicas"]:
         values["join"] = AUTO  # also with `join=True`, since a replica that has been forgotten must return by itself
+    elif values["bucket"] and values["peers"] and values["join"] is False:
+        values["join"] = AUTO  # an empty member must ask the bucket before it bootstraps
     files = {Path(each.source.removeprefix(IN_FILE)) for each in given.values() if each.source.startswith(IN_FILE)}
     files |= {values[name] for name in ("secret_file", "key_file", "allow_list", "board_keys")} - {None}
     return Settings(
@@ -264,7 +285,10 @@ def _may_bootstrap(values: Mapping[str, Any], given: Mapping[str, Given]) -> boo
     """Return whether empty members may create a cluster by themselves.
 
     Replicas that a DNS name lists cannot know whether they replace others that had data, so they need an explicit auto.
+    With a bucket, a mistyped prefix would look like a new service.
     """
+    if values["bucket"]:
+        return False
     if values["discover"] is not None and given["join"].source.startswith(DEFAULT):
         return False
     return values["join"] is not True

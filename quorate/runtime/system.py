@@ -48,6 +48,8 @@ if TYPE_CHECKING:
     from quorate.actors.tracing.member import MemberTracing
     from quorate.transport_zmq.peers.boards import Boards
 
+    from .bucket.port import Bucket
+
 ANSWER_TIMEOUTS = 2  # a connected board answers within this many election timeouts
 LIMITS = SessionLimits()  # not configurable: these apply until an entry in the log sets the limits
 
@@ -64,6 +66,7 @@ def system_ports(settings: Settings) -> Ports:
         directory=DataDirectory(settings),
         connect=partial(_connect, settings),
         new_machine=partial(_new_machine, settings),
+        open_bucket=partial(_open_bucket, settings),
         # Dev mode has no election to lose, and a host's imports hold the GIL at every reload.
         watch_loop=lambda: LoopWatch(GilWatch() if settings.is_embedded and not settings.is_dev else None),
     )
@@ -103,7 +106,7 @@ class DataDirectory:
 
         _in_thread(partial(renewal.receive, self._path, offset, chunk))
 
-    def renew(self, incarnation: int, source: Source, address: str) -> None:
+    def renew(self, incarnation: int, source: Source, address: str, cluster: int) -> None:
         from quorate.actors.storage import renewal
 
         settings = self._settings
@@ -119,7 +122,10 @@ class DataDirectory:
                 raise RenewalFailed("with sync=never, a member deletes its data at each start; use another policy")
             restore = renewal.from_backup if source is Source.BACKUP else renewal.from_survivor
             try:
-                restore(self._path, identity.node, address, _machine_factory(settings).make, folder)
+                if source is Source.COMPLETE_BACKUP:
+                    renewal.from_complete_backup(self._path, identity.node, address, cluster, folder)
+                else:
+                    restore(self._path, identity.node, address, _machine_factory(settings).make, folder)
             except OSError as error:
                 raise RenewalFailed(f"{error.filename or self._path}: {error.strerror or error}") from error
             except (RaftError, SettingsError) as error:
@@ -189,6 +195,13 @@ def _connect(
         probe_s=settings.election_timeout_ms / 1000,
         tracing=tracing,
     )
+
+
+def _open_bucket(settings: Settings) -> Bucket:
+    from .bucket.s3 import S3Bucket  # imports botocore
+
+    assert settings.bucket is not None
+    return S3Bucket(settings.bucket, GEVENT)
 
 
 def _boards(settings: Settings, network: Network, keys: BoardKeys | None) -> Boards | None:

@@ -1,7 +1,7 @@
 """The actor as servers run it: with every optional feature. Boards build a bare `RaftActor` to save memory."""
 
 from ..changes import REMOVED
-from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, StateDiffers, TransferInProgress
+from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, ReadFailed, StateDiffers, TransferInProgress
 from ..machines.session_commands import COMPARE, WHOLE_STATE_KINDS
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.leader_loss import FastFailover
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 NEVER_MS = 1 << 62
 MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; the clients of any more try again
 PAUSED = "writes are paused"
+HELD = "the cluster has stopped, or has yet to learn from its bucket that it may serve"
 _STUCK = "the feature level is too low to serve, and {} keeps it from rising, since {}; see its log"
 
 
@@ -36,7 +37,7 @@ class SharingActor(RaftActor):
     """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any.
 
     It holds proposals until the log has the minimum feature level (see `features.py`), and serves nothing but backups
-    and removals while its cluster yields (contract M19).
+    and removals while its cluster yields (contract M19). While the node `is_held`, it serves no command and no read.
 
     Attributes:
         min_disks: how many voters must have a command before it is answered, even if fewer are a majority (M24).
@@ -60,7 +61,7 @@ class SharingActor(RaftActor):
             self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
-        elif self.min_disks > 1 and (pause := self.why_paused(now)):
+        elif pause := self.why_paused(now):
             # Clients of every version retry this kind of refusal.
             refusal = TransferInProgress.received(pause, {"target": self.node.id})
             proposal.settle(refusal, None, 0, len(proposal.commands))
@@ -101,7 +102,11 @@ class SharingActor(RaftActor):
         """Return why this node leads and yet refuses commands, or ""."""
         leader = self.node.leading
         configuration = self.node.configuration
-        if leader is None or majority(len(configuration.voters)) >= self.min_disks:
+        if leader is None:
+            return ""
+        if self.node.is_held():
+            return HELD
+        if majority(len(configuration.voters)) >= self.min_disks:
             return ""
         followers = [leader.progress[id] for id in configuration.voters if id != self.node.id]
         present = int(self.node.id in configuration.voters)
@@ -188,8 +193,18 @@ class SharingActor(RaftActor):
     def _read(self, read, now: int) -> None:
         if self.node.yield_reason and not isinstance(read, Backup):
             read.reply(ProposalRefused(self.node.yield_reason), None)  # clients would retry a `ReadFailed`
+        elif self.node.is_held() and not isinstance(read, Backup):
+            read.reply(ReadFailed(HELD), None)
         else:
             super()._read(read, now)
+
+    def _answer(self, answer) -> None:
+        """A follower may learn of a stop only while it catches up for a read."""
+        if answer.error is None and self.node.is_held():
+            _, read = self._asked.get(answer.ticket, (None, None))
+            if read is not None and not isinstance(read, Backup):
+                answer.error = ReadFailed(HELD)
+        super()._answer(answer)
 
     def _on_snapshot_saved(self, message, now: int) -> None:
         assert self.snapshots is not None
@@ -302,6 +317,10 @@ class TypedActor(SharingActor):
         if self._machine.recorder.others:
             self._wake()
         return must_wait
+
+    def has_code_in_force(self) -> bool:
+        """Whether this leader's release has taken the state over."""
+        return bool(self._rollout.may_append())
 
     def take_last_snapshot(self) -> bool:
         """Take no more commands, and ask for a snapshot; return whether to wait, and call this again."""

@@ -23,6 +23,9 @@ SKIPPED = 100_000_000
 Unlike the state machine's counters, these are not derived from the wall clock, because boards need them below 2**30.
 """
 
+CONTINUATION_SKIPPED = 1_000_000
+"""How many indexes a continuation skips, to stay ahead of the elections and membership changes after the stop."""
+
 
 def found_new_cluster_and_lose_what_others_held(
     survivor: str, configuration: Configuration, restored: Restored, cluster: int, supported_level: int = FEATURE_LEVEL
@@ -97,6 +100,36 @@ def found_new_cluster_with_a_backup(
         feature_level=old.feature_level,
     )
     return Snapshot(backup.index + skipped, backup.term + skipped, backup.stamp_ms, new)
+
+
+def continue_stopped_cluster(
+    backup: Snapshot, member: str, incarnation: int, address: str, cluster: int, skipped: int = CONTINUATION_SKIPPED
+) -> Snapshot:
+    """Return the initial snapshot of a cluster of one that continues from a complete backup (contract M28).
+
+    The cluster begins stopped, and keeps the backup's root. The backup's content needs no change.
+
+    Raises:
+        InvalidConfig: the backup was not taken after a stop, or the cluster id is out of bounds or the old one.
+        ProgramTooOld: this release does not support the backup's feature level.
+    """
+    old = backup.configuration
+    _check_cluster(cluster, old)
+    if old.feature_level > FEATURE_LEVEL:
+        raise ProgramTooOld(old.feature_level, FEATURE_LEVEL)
+    if not old.stop_index:
+        raise InvalidConfig("backup", backup.index, "that of a stopped cluster")
+    index = backup.index + skipped
+    new = Configuration(
+        (member,),
+        addresses={member: address},
+        incarnations={member: incarnation},
+        cluster=cluster,
+        feature_level=old.feature_level,
+        root=old.root or old.cluster,
+        stop_index=index,
+    )
+    return Snapshot(index, backup.term, backup.stamp_ms, new)
 
 
 def _check_cluster(cluster: int, old: Configuration) -> None:

@@ -81,7 +81,7 @@ class Tenures:
             self._is_used = False
         if leader is None:
             return False
-        if node.transfer is not None or node.yield_reason:  # a successor may be elected at any moment
+        if node.transfer is not None or node.yield_reason or node.is_held():  # a successor may come at any moment
             self._end()
             return False
         expires_ms = leader.quorum_heard_ms(node.now) + leader.grace_ms
@@ -97,7 +97,8 @@ class Tenures:
             self._is_used = False
             return True
         if node.log.readable_index >= self._index:
-            self.current = Tenure(token_offset(node.configuration.cluster, node.term) + self._index, expires_ms)
+            root = node.configuration.root or node.configuration.cluster
+            self.current = Tenure(token_offset(root, node.term) + self._index, expires_ms)
             self._is_used = True
         return False
 
@@ -108,7 +109,7 @@ class Tenures:
 
 
 def token_offset(cluster: int, term: int) -> int:
-    """Return what a cluster adds to an index to make a token: 0 unless `restored_cluster_id` made its id."""
+    """Return what a cluster adds to an index to make a token: 0 unless `restored_cluster_id` made this root id."""
     # Any other id is random and may have the tag by chance, but only a restore takes the term this high.
     if term < SKIPPED or cluster >> (_OFFSET_BITS + _RANDOM_BITS) != _TAG:
         return 0
@@ -125,7 +126,7 @@ def restored_cluster_id(backup: "Snapshot", skipped: int, floor: int, random: in
         random: a random number, 0 or more.
     """
     old = backup.configuration.cluster
-    offset = token_offset(old, backup.term)
+    offset = token_offset(backup.configuration.root or old, backup.term)
     if floor > offset + backup.index:
         offset = max(0, floor - backup.index - skipped)
     units = (offset + _OFFSET_UNIT - 1) // _OFFSET_UNIT

@@ -93,13 +93,13 @@ def check_renewed(stopped, path, incarnation, source):
 @pytest.mark.parametrize(("source", "value"), [(Source.SURVIVOR, b"latest"), (Source.BACKUP, b"backed up")])
 def test_member_continues_alone_with_numbers_that_skip_ahead(stopped, tmp_path, source, value, caplog):
     directory, path, incarnation = prepared(stopped, tmp_path, source)
-    directory.renew(incarnation, source, ADDRESS)
+    directory.renew(incarnation, source, ADDRESS, 0)
     check_renewed(stopped, path, incarnation, source)
     assert any(f"{path / 'replaced-'}" in line and "delete" in line for line in caplog.messages)
     assert command("wal", "verify", path).exit_code == 0
 
     before = banks.contents(path)
-    directory.renew(incarnation, source, ADDRESS)
+    directory.renew(incarnation, source, ADDRESS, 0)
     assert banks.contents(path) == before
 
     with LocalCluster(directory=tmp_path) as cluster:
@@ -110,7 +110,7 @@ def test_member_continues_alone_with_numbers_that_skip_ahead(stopped, tmp_path, 
 
 def test_emptied_directory_takes_a_new_member_and_keeps_the_charter(stopped, tmp_path):
     directory, path, incarnation = prepared(stopped, tmp_path, Source.NOTHING)
-    directory.renew(incarnation, Source.NOTHING, ADDRESS)
+    directory.renew(incarnation, Source.NOTHING, ADDRESS, 0)
     check_renewed(stopped, path, incarnation, Source.NOTHING)
     (path / "the user's").unlink()
     kept = names(path)
@@ -121,7 +121,7 @@ def test_emptied_directory_takes_a_new_member_and_keeps_the_charter(stopped, tmp
     disk.release()
     assert kept < names(path)
 
-    directory.renew(directory.identity().incarnation, Source.NOTHING, ADDRESS)
+    directory.renew(directory.identity().incarnation, Source.NOTHING, ADDRESS, 0)
     assert names(path) == kept, "a member that has stored nothing leaves no folder"
     ownership.clear(path)
     assert names(path) == {f"replaced-{incarnation:016x}"}
@@ -135,7 +135,7 @@ def test_learner_can_be_the_survivor(tmp_path):
     path = shutil.copytree(tmp_path / "old" / "n2", tmp_path / "new" / "n2")
     assert stored_by(path)[1].configuration.learners == ("n2",)
     directory = directory_at(path)
-    directory.renew(directory.identity().incarnation, Source.SURVIVOR, ADDRESS)
+    directory.renew(directory.identity().incarnation, Source.SURVIVOR, ADDRESS, 0)
     with LocalCluster(directory=path.parent) as cluster:
         assert cluster.get("key", timeout=T) == b"value"
 
@@ -145,7 +145,7 @@ def test_typed_machine_is_restored_while_the_loop_runs(tmp_path, monkeypatch):
     path = banks.crashed(bank, tmp_path)
     directory = directory_at(path, bank)
     others = [gevent.spawn(lambda: None)]
-    directory.renew(directory.identity().incarnation, Source.SURVIVOR, ADDRESS)
+    directory.renew(directory.identity().incarnation, Source.SURVIVOR, ADDRESS, 0)
     assert others[0].dead
     with banks.running(bank, tmp_path) as (_, calls):
         assert calls.deposit(1) == 301
@@ -165,7 +165,7 @@ def test_member_stays_alive_for_its_platform_while_it_restores(stopped, tmp_path
             super().restore(chunks)
 
     directory, _, incarnation = prepared(stopped, tmp_path, Source.BACKUP, machine=Probed, http=pages.http)
-    directory.renew(incarnation, Source.BACKUP, ADDRESS)
+    directory.renew(incarnation, Source.BACKUP, ADDRESS, 0)
     assert codes == {(200, 503)}
     assert pages.ask("/livez")[0] == 0
 
@@ -173,7 +173,7 @@ def test_member_stays_alive_for_its_platform_while_it_restores(stopped, tmp_path
 def refuses(directory, path, source, reason):
     before = banks.contents(path), names(path)
     with pytest.raises(RenewalFailed, match=reason):
-        directory.renew(directory.identity().incarnation, source, ADDRESS)
+        directory.renew(directory.identity().incarnation, source, ADDRESS, 0)
     assert (banks.contents(path), names(path)) == before
 
 
@@ -202,7 +202,7 @@ def test_missing_or_incomplete_backup_changes_nothing(stopped, tmp_path):
     run(directory.receive_backup(CHUNK_BYTES, b""))
     refuses(directory, path, Source.BACKUP, "damaged")
     receive(directory, stopped / "cluster.backup")
-    directory.renew(incarnation, Source.BACKUP, ADDRESS)
+    directory.renew(incarnation, Source.BACKUP, ADDRESS, 0)
     check_renewed(stopped, path, incarnation, Source.BACKUP)
 
 
@@ -215,7 +215,7 @@ def test_member_that_would_not_keep_the_state_refuses_it(stopped, tmp_path, name
 def test_directory_of_a_running_member_is_left_alone(stopped, tmp_path):
     directory, path, incarnation = prepared(stopped, tmp_path, Source.NOTHING)
     with closing(RealDisk(path)), pytest.raises(DirectoryInUse):
-        directory.renew(incarnation, Source.NOTHING, ADDRESS)
+        directory.renew(incarnation, Source.NOTHING, ADDRESS, 0)
     assert names(path) == names(stopped / "n1")
 
 
@@ -269,7 +269,7 @@ def test_second_call_completes_what_a_crash_at_any_step_has_interrupted(stopped,
         directory, path, incarnation = prepared(stopped, tmp_path, source)
 
         def renew(directory=directory, incarnation=incarnation):
-            directory.renew(incarnation, source, ADDRESS)
+            directory.renew(incarnation, source, ADDRESS, 0)
 
         has_crashed = crashes(monkeypatch, step, renew)
         check_is_not_misread(stopped, directory, path, incarnation)

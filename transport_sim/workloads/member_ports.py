@@ -243,7 +243,7 @@ class _OpenDirectory:
         directory = self._machines.directory(self._host)
         directory.backup = directory.backup[:offset].ljust(offset, b"\0") + chunk
 
-    def renew(self, incarnation: int, source: Source, address: str) -> None:
+    def renew(self, incarnation: int, source: Source, address: str, cluster: int) -> None:
         host = self._host
         old = self._machines.directory(host)
         if old.stored is None or old.incarnation != incarnation:

@@ -26,6 +26,8 @@ class Membership:
     incarnations: Mapping[str, int] = field(default_factory=dict)
     cluster: int = 0
     feature_level: int = 1
+    root: int = 0
+    stop_index: int = 0
 
     @classmethod
     def read(cls, data: bytes) -> Membership:
@@ -37,12 +39,13 @@ class Membership:
             texts.append(rest[: int(length)].decode())
             rest = rest[int(length) :]
         level = int(texts.pop(0).removeprefix(_LEVEL)) if texts[0].startswith(_LEVEL) else 1
+        root, stop_index = (int(texts.pop(0)[5:]) if texts[0][:5] == label else 0 for label in ("root ", "stop "))
         members = sorted(zip(texts[1::5], texts[2::5], texts[3::5], strict=True))
         voters, outgoing, learners, witnesses = (
             tuple(id for id, parts, _ in members if letter in parts) for letter in "volw"
         )
         bound = {id: int(incarnation) for id, _, incarnation in members if incarnation != "0"}
-        return cls(voters, outgoing, learners, witnesses, bound, int(texts[0]), level)
+        return cls(voters, outgoing, learners, witnesses, bound, int(texts[0]), level, root, stop_index)
 
     @cached_property
     def members(self) -> tuple[str, ...]:

@@ -774,7 +774,7 @@ class ClientPort:
 
     @property
     def _cluster(self) -> int:
-        return 0 if self._actor is None else self._actor.cluster
+        return 0 if self._actor is None else self._actor.root
 
     def hello(self) -> dict[str, Any]:
         """Return the answer to `HELLO`."""

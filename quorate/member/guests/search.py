@@ -79,7 +79,7 @@ class Search:
 
         The next member must belong to the same cluster, and have applied at least as much; or to one that replaces it.
         """
-        self.cluster = node.cluster or self.cluster
+        self.cluster = node.root or self.cluster
         self._index = node.applied_index
         self._members = [address for _, _, address in node.routes.values()] or self._members
 

@@ -175,7 +175,7 @@ class MemberEnd(_End):
             return f"is not ready: {reason}"
         if cluster in self._runtime.membership.replaces:
             return ""
-        if cluster not in (0, node.cluster):
+        if cluster not in (0, node.root):
             return "belongs to another cluster than before; if that is right, restart this guest"
         if node.applied_index < index:
             return "lags behind what this guest has seen"  # its local reads would go backwards (contract H4)

@@ -67,6 +67,10 @@ class ReportedNode(View):
         self.applied_index = 0
         self.configuration = Configuration((member,))
 
+    @property
+    def root(self) -> int:
+        return self.cluster
+
     def has_applied(self, index: int) -> bool:
         return self.applied_index >= index
 

@@ -303,7 +303,7 @@ class Owner:
             failure="" if runtime.failure is None else runtime.why_failed(),
             has_left=self.has_left,
             is_restarting=runtime.is_restarting,
-            cluster=node.cluster,
+            cluster=node.root,
             replaces=runtime.membership.replaces,
             leader=node.leader,
             encoded_configuration=node.configuration.encode() if node.configuration.members else b"",

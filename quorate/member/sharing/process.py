@@ -242,7 +242,7 @@ class Process:
         self.editions.note_owner(self.edition)
 
         def check_cluster() -> None:
-            self._cluster.check(runtime.node.cluster, runtime.membership.replaces)
+            self._cluster.check(runtime.node.root, runtime.membership.replaces)
 
         check_cluster()  # before any call can reach the node
         runtime.node.signals.role.add(check_cluster)

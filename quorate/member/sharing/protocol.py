@@ -78,6 +78,7 @@ class View:
         edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
         pid: the owner's process id.
         is_guest: whether the owner is a lone guest in dev mode.
+        cluster: the node's `root`.
         replaces: the ids of the clusters that `cluster` replaces; known even before that is.
         is_restarting: see `MemberRuntime`.
         feature_level: read only by processes of release 0.4.

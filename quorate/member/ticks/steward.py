@@ -82,7 +82,7 @@ class Steward:
         found = SharedToken.decode(stored)
         if found.term == node.term and (found.token == tenure.token or not owner.has_jobs):
             return
-        offset = token_offset(node.cluster, node.term)
+        offset = token_offset(node.root, node.term)
         token = tenure.token
         if offset < found.token <= offset + node.applied_index:  # otherwise it is not from this cluster's log
             if owner.has_jobs and found.token > token:

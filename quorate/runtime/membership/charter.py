@@ -108,7 +108,7 @@ def carry_out_order(directory: Directory) -> None:
     if order is None:
         return
     try:
-        directory.renew(order.incarnation, order.source, order.address)
+        directory.renew(order.incarnation, order.source, order.address, order.lineage.cluster)
     except RenewalFailed as error:
         logger.error("cannot start a new cluster, and keeps its data as it was: {}", error)
         record = record._replace(order=None, failure=str(error))
