@@ -12,7 +12,7 @@ PAGES = sorted([*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").rglob("*.md"), *(CH
 LINK = re.compile(r"\[([^\]]*)\]\(([^)\s]+)\)")
 FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md", "contract.md", "trace.md", "maelstrom.md", "benchmark.md")
 PATH = re.compile(r"`((?:raft|actors|transport_\w+|quorate|bench|tests|docs)/[\w./-]*)`")
-PROMISE = re.compile(r"\b[SERNMLDCAPB]\d{1,2}\b")
+PROMISE = re.compile(r"\b(?!S3\b)[SERNMLDCAPB]\d{1,2}\b|[(\[]S3[,)\]]")  # without brackets, S3 is the object store
 
 
 def links(page):
