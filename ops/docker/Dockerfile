@@ -16,7 +16,7 @@ RUN $PIP install --require-hashes --only-binary :all: -r /build-requirements.txt
 # Without an index, since `quorate` on PyPI is another project; it also fails if a requirement is not pinned.
 COPY . /source
 RUN $PIP wheel --no-index --no-deps --no-build-isolation --check-build-dependencies --wheel-dir /wheel /source \
-    && $PIP $INTO install --no-compile --no-index "$(echo /wheel/*.whl)[gateway,tracing]" \
+    && $PIP $INTO install --no-compile --no-index "$(echo /wheel/*.whl)[bucket,gateway,tracing]" \
     && python3 -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/quorate/lib
 
 FROM ${BASE}
