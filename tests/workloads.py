@@ -11,6 +11,7 @@ from collections import Counter
 from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
+from tests.lives.bucket import Bucket
 from tests.lives.lives import Lives
 from tests.lives.replicas import Replicas
 from tests.service.run import ServiceRun
@@ -42,6 +43,7 @@ WORKLOADS = {
         Releases,
         Lives,
         Replicas,
+        Bucket,
         Rentals,
     )
 }
@@ -52,6 +54,8 @@ def simulation(seed, *workloads):
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
         return ServiceRun(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+    if Bucket in workloads:
+        return ServiceRun(seed, rng.pick((1, 1, 1, 3, 3, 3, 3, 3, 3, 5)), seconds=1, workloads=workloads)
     if Replicas in workloads:
         return ServiceRun(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
     if Releases in workloads:

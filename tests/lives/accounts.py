@@ -15,10 +15,12 @@ class Accounts:
 
     Attributes:
         clusters: their ids, in the order in which they began.
+        causes: by id, what has asked for each.
     """
 
     def __init__(self, service, commands, dns):
         self.clusters = []
+        self.causes = {}
         self._service = service
         self._commands = commands
         self._dns = dns
@@ -28,9 +30,17 @@ class Accounts:
     def begin(self, site, holders):
         """Check a cluster that has just committed its id. `holders` are the replicas with an earlier one's data."""
         service = self._service
+        cluster = site.host.node.configuration.cluster
+        cause = self._cause(site, service.machines.renewals.sources.get(cluster), holders)
+        service.log(f"{site.host.id} begins cluster {cluster:x}, by {cause}")
+        service.seen[f"{'later' if self.clusters else 'first'} clusters by {cause}"] += 1
+        self.clusters.append(cluster)
+        self.causes[cluster] = cause
+        self._acknowledged[cluster] = set()
+
+    def _cause(self, site, source, holders):
+        """Return what has asked for a new cluster."""
         host = site.host
-        cluster = host.node.configuration.cluster
-        source = service.machines.renewals.sources.get(cluster)
         is_first = source is None and not holders
         wanted = [_ASKED_BY[source], *[INIT] * is_first]
         unused = [each for each in self._commands.started if each.dns is self._dns and each not in self._used]
@@ -41,11 +51,7 @@ class Accounts:
         elif not (is_first and site.join == AUTO):
             beside = f"a second cluster beside that of {holders}" if holders else "a cluster"
             raise InvariantError("M23", f"{host.id} begins {beside}, which nobody has asked for")
-        cause = "join=auto" if command is None else command.words
-        service.log(f"{host.id} begins cluster {cluster:x}, by {cause}")
-        service.seen[f"{'later' if self.clusters else 'first'} clusters by {cause}"] += 1
-        self.clusters.append(cluster)
-        self._acknowledged[cluster] = set()
+        return "join=auto" if command is None else command.words
 
     def _check_nothing_is_left_behind(self, host, command):
         """Check that a recovery continues from the most advanced survivor."""

@@ -50,10 +50,14 @@ class Commands:
 
     Args:
         site_at: returns the `Site` that has a peer address, or None.
+
+    Attributes:
+        peers: the replicas' addresses, if they have no DNS name.
     """
 
     def __init__(self, service, site_at):
         self.started = []
+        self.peers = ()
         self._service = service
         self._site_at = site_at
 
@@ -66,7 +70,7 @@ class Commands:
         name = f"`quorate {words}` ({len(self.started) + 1})"
         command = Command(self._service, self._site_at, rng, name, words, dns, mishaps or Mishaps())
         self.started.append(command)
-        command.start(backup)
+        command.start(backup, self.peers)
         return command
 
 
@@ -99,11 +103,11 @@ class Command:
     def __repr__(self):
         return self._name
 
-    def start(self, backup):
-        self._stop = self._loop.spawn(partial(self._run, backup))
+    def start(self, backup, peers):
+        self._stop = self._loop.spawn(partial(self._run, backup, peers))
         self._service.callback(self._stop)
 
-    async def _run(self, backup):
+    async def _run(self, backup, peers):
         service = self._service
         await self._loop.sleep(self._mishaps.delay_s)
         service.log(f"{self} starts for {self.dns.name}, with {self._mishaps}")
@@ -111,7 +115,8 @@ class Command:
             self._loop,
             self,
             self._ask,
-            Address("web", PORT),
+            None if peers else Address("web", PORT),
+            peers=peers,
             random_bits=lambda bits: self._rng.between(0, (1 << bits) - 1),
             timeout_s=COMMAND_TIMEOUTS * service.timeout_s,
             settle_s=SETTLE_TIMEOUTS * service.timeout_s,

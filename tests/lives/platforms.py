@@ -71,8 +71,7 @@ class Platform(Workload):
         """Start a replica, by default under a new name."""
         service = self.service
         id = id or self.unused.pop()
-        taken = {self.addresses[each] for each in (self.alive if self._reuses_addresses else self.addresses)}
-        self.addresses[id] = next(at for number in count(1) if (at := f"10.0.0.{number}") not in taken)
+        self.addresses[id] = self._address_for(id)
         self.alive.append(id)
         self.changes += 1
         if id in self.parked:
@@ -183,6 +182,10 @@ class Platform(Workload):
             if configuration.members and not is_quorum(left, configuration.voter_sets):
                 return [id for id in configuration.members if configuration.votes(id) and id not in left]
         return []
+
+    def _address_for(self, id):
+        taken = {self.addresses[each] for each in (self.alive if self._reuses_addresses else self.addresses)}
+        return next(at for number in count(1) if (at := f"10.0.0.{number}") not in taken)
 
     def _site_at(self, address):
         return next((self.service.sites[id] for id in self.alive if f"{self.addresses[id]}:{PORT}" == address), None)

@@ -26,7 +26,10 @@ class Strikes:
     def plan(self):
         service = self._service
         for _ in range(self.are_possible * self._rng.between(0, 2)):
-            self._due.append((service.now_s() + 3 * service.timeout_s * self._rng.unit(), self._strike))
+            self.after(3 * service.timeout_s * self._rng.unit(), self._strike_any)
+
+    def after(self, seconds, act):
+        self._due.append((self._service.now_s() + seconds, act))
 
     def look(self):
         now_s = self._service.now_s()
@@ -35,7 +38,7 @@ class Strikes:
             _, act = due
             act()
 
-    def _strike(self):
+    def _strike_any(self):
         platform = self._platform
         service = self._service
         rng = self._rng
@@ -44,6 +47,12 @@ class Strikes:
         kind = rng.pick(KINDS)
         leader = service.cluster.leader()
         site = service.sites[leader.id if leader and rng.happens(0.4) else rng.pick(platform.alive)]
+        self.strike(site, kind)
+
+    def strike(self, site, kind):
+        platform = self._platform
+        service = self._service
+        rng = self._rng
         if kind not in service.plan.kinds or site.holder is None or not rng.strikes(kind):
             return
         platform.is_calm = False
@@ -59,7 +68,7 @@ class Strikes:
         else:
             service.degrade_network(drop=rng.pick((0.05, 0.2)), reorder=0.1)
         lasts_s = rng.pick((0.2, 2, 5, 9)) * service.timeout_s
-        self._due.append((service.now_s() + lasts_s, partial(self._repair, site, kind)))
+        self.after(lasts_s, partial(self._repair, site, kind))
 
     def _repair(self, site, kind):
         platform = self._platform

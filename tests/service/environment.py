@@ -18,6 +18,7 @@ from quorate.transport_sim.world.delays import DiskSpeed
 from quorate.transport_sim.world.network import NetworkConditions
 from quorate.transport_sim.world.rng import RandomSource
 
+from .object_store import ObjectStore
 from .releases import Releases
 
 PIPES = ((150, 100), (600, 1000), (1 << 17, 100), (1 << 17, 5000))
@@ -39,6 +40,7 @@ class Plan:
         config: the fields of the nodes' `Config`.
         storage, min_segment_bytes, programs, compare_ms, busy, slow_restores, sliced_work, long_work: as in `Setting`.
         pauses: the typical times between two steps, in election timeouts.
+        poll_s: how often a wait looks at its condition.
         is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
         is_deployed: whether the service starts its members. Otherwise a workload does.
         may_split: whether the members may form several clusters, each of which is then checked by itself.
@@ -65,6 +67,7 @@ class Plan:
     sliced_work: float = 0.0
     long_work: float = 0.0
     pauses: Sequence[float] = (0, 0.02, 0.3, 1, 3)
+    poll_s: float = 0.05
     is_gentle: bool = False
     is_deployed: bool = True
     may_split: bool = False
@@ -82,6 +85,7 @@ class Environment:
     Attributes:
         deployed: the ids of the hosts that should be running, which their workers get as `peers`.
         release: the class of the state machine that a new host gets.
+        store: holds the buckets of the members that have one.
         step_rng: the random source of the current step.
         seen: counts what has happened, to show that the runs reach everything.
         story: what has happened, one line each.
@@ -101,6 +105,7 @@ class Environment:
         self.deployed = plan.ids[: plan.members]
         self.release = plan.machine
         self.machines = SimMachines(cluster, operator)
+        self.store = ObjectStore(self.scheduler, self.rng.fork("store"), self.log)
         self.seen = cluster.situations.reached
         self.story: list[str] = []
 

@@ -38,7 +38,6 @@ MAX_RACE_S = 0.005  # between putting work in flight and the step that disturbs 
 TIMED_SHARE = 0.3  # of the steps, which wait for a state to begin
 ARMED_SHARE = 0.7  # of the steps, whose consequences meet further faults
 MAX_PROLONGED_US = 50_000  # harmless even in a gentle run
-POLL_S = 0.05
 STORY_LINES = 60
 
 
@@ -191,7 +190,7 @@ class Service(Environment, ExitStack):
         while reason := why_not():
             if self.now_s() > until_s:
                 raise InvariantError(promise, f"after {seconds:g} s, {reason}")
-            self.run(POLL_S)
+            self.run(self.plan.poll_s)
 
     def heal(self) -> None:
         """Repair the network, and remove the traps."""

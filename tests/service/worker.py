@@ -17,6 +17,7 @@ from quorate.member.sharing.protocol import Edition, Launcher, Pipe, Presence, R
 from quorate.raft.errors import QuorateError
 from quorate.raft.members.tenure import Tenure
 from quorate.runtime.member import MemberRuntime
+from quorate.runtime.ports import Ports
 from quorate.runtime.settings import Settings
 from quorate.transport_sim.workloads.member_ports import SimJobs
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -25,6 +26,7 @@ from quorate.transport_sim.world.host import Host
 from quorate.transport_sim.world.rng import RandomSource
 
 from .environment import Environment
+from .object_store import SimBucket
 from .ports import SimPipe, WorkerLoop
 
 STOP_TIMEOUT_MS = 2000
@@ -204,11 +206,15 @@ class Worker:
         settings = service.machines.settings(site.host, machine, **keywords | site.keywords)
         settings = replace(settings, is_guest=is_guest)
         self.ports = ProcessPorts(
-            of_member=lambda _: service.machines.ports(site.host, self.loop, self.release),
+            of_member=self._member_ports,
             rendezvous=lambda _: self.rendezvous,
             at_exit=[],
         )
         self._create_member(settings)
+
+    def _member_ports(self, settings: Settings) -> Ports:
+        ports = self.service.machines.ports(self.site.host, self.loop, self.release)
+        return replace(ports, open_bucket=partial(SimBucket, self.service.store, self, settings.bucket))
 
     def _create_member(self, settings: Settings) -> None:
         self.jobs = SimJobs(settings, self.loop)

@@ -9,6 +9,7 @@ from typing import Any
 
 from quorate.raft import errors
 from quorate.raft.driver import requests
+from quorate.raft.driver.server import HELD
 from quorate.raft.entries import OVERHEAD_BYTES
 from quorate.raft.members.releases import SWITCH_PENDING
 from quorate.raft.node import Node
@@ -130,6 +131,8 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
         case errors.TransferInProgress() if paused := re.match(r"writes are paused until (\d+)", str(error)):
             # The voters that a majority needs are too few disks (M24).
             holds = node.leading is not None and len(members.voters) // 2 + 1 < int(paused[1])
+        case errors.TransferInProgress() if HELD in str(error):
+            holds = node.leading is not None and (members.stop_index > 0 or not node.is_cleared)
         case errors.TransferInProgress():
             holds = node.transfer is not None and node.transfer.target == error.target
         case errors.TransferRefused() if request != node.id and members.may_lead(request) and node.transfer is None:

@@ -256,6 +256,8 @@ class _OpenDirectory:
             host.lose_disk()
         elif source is Source.SURVIVOR:
             identity = renewals.recover(host, old.stored, address, self._release)
+        elif source is Source.COMPLETE_BACKUP:
+            identity = renewals.carry_on(host, old.backup, address, cluster)
         else:
             identity = renewals.restore(host, old.backup, address, self._release)
         new = self._machines.directory(host)

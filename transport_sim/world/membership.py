@@ -81,6 +81,7 @@ class Membership:
             and self.incarnations == configuration.incarnations
             and self.cluster == configuration.cluster
             and self.feature_level == configuration.feature_level
+            and (self.root, self.stop_index) == (configuration.root, configuration.stop_index)
         )
 
 
