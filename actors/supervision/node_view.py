@@ -216,13 +216,18 @@ class NodeView:
 
     @property
     def commit_index(self) -> int:
-        """The index of the last entry that this node knows to be committed."""
-        return self._node.log.commit_index
+        """The index of the last entry that this node knows to be committed; 0 while that `_is_tentative`."""
+        return 0 if self._is_tentative else self._node.log.commit_index
 
     @property
     def applied_index(self) -> int:
-        """The last entry that the state machine reflects; 0 during a restore."""
-        return self._node.log.readable_index
+        """The last entry that the state machine reflects; 0 during a restore, and while that `_is_tentative`."""
+        return 0 if self._is_tentative else self._node.log.readable_index
+
+    @property
+    def _is_tentative(self) -> bool:
+        """Whether the cluster may yet give way to one with lower indexes, so that no program must learn of its own."""
+        return not self.has_replayed and self._node.is_held()
 
     def has_applied(self, index: int) -> bool:
         """Whether the state machine reflects the entry at this index; False during a restore."""
@@ -248,7 +253,7 @@ class NodeView:
 
     @property
     def root(self) -> int:
-        """The id by which programs know the cluster, and which a continuation keeps (contract M28); 0 like `cluster`."""
+        """The id by which programs know the cluster, which a continuation keeps (contract M28); 0 like `cluster`."""
         node = self._node
         cluster = node.identity.cluster
         return (node.configuration.root or cluster) if node.configuration.cluster == cluster else cluster

@@ -219,11 +219,13 @@ async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> 
 
 
 async def _transfer_leadership(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
-    """Return once the node is not the leader, no other member can lead, or the deadline has passed."""
+    """Return once the node is not the leader, no other member can or need lead, or the deadline has passed."""
     pause = Pause(deadline, SOON_S)
     while True:
         node = supervisor.status().raft
-        if node is None or node.role != "leader" or not deadline.left_s or leads_alone(node):
+        if node is None or node.role != "leader" or not deadline.left_s:
+            return
+        if leads_alone(node) or node.configuration.stop_index:
             return
         outcome = loop.future()
         supervisor.tell(partial(TransferLeadership, None), outcome.answer)

@@ -18,8 +18,9 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Protocol
 
 from quorate.actors.log import logger
+from quorate.runtime.member import SPREAD_S
 
-from .sharing.protocol import Presence, Role
+from .sharing.protocol import Pipe, Presence, Role
 
 if TYPE_CHECKING:
     from quorate.client.dispatch import Workforce
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
     from .sharing.process import Process
 
 POLL_S = 0.02
-SPREAD_S = 0.5  # within this time, all the workers of a server that stops have noticed
 FORK_S = 2.0  # in a reload, gunicorn forks the new workers within this time before it stops the old ones
 BOOT_S = 10.0  # how long an owner waits for a new worker that is still importing the application
 REQUESTS_S = 5.0  # how long requests may drain; half of the shortest common grace period, that of `docker stop`
@@ -81,6 +81,7 @@ class Departure:
         self._noticed_s = self._began_s  # when the last notice came
         self._worked_s = self._began_s  # when a tick or a queue's job was last seen running
         self._has_moved_member = False
+        self._reported: Pipe | None = None  # the connection to the owner that knows that this process has drained
         self._prepared: Owner | None = None  # the owner whose member is ready for a kill
 
     def begin(self) -> None:
@@ -115,7 +116,17 @@ class Departure:
     async def _drain(self) -> None:
         while self._is_on:
             self._pause_work()
+            self._report()
             await self._loop.sleep(POLL_S)
+
+    def _report(self) -> None:
+        """Tell another process that runs the member when this one has drained, since a last stop waits for that."""
+        process = self._process
+        has_requests = self.notice is Notice.TOLD and self._age_s < REQUESTS_S and not process.has_serving_child
+        pipe = process.attachment.pipe
+        if pipe is not self._reported and self._has_drained and not has_requests:
+            self._reported = pipe
+            process.attachment.tell("drained", process.rendezvous.roster.pid)
 
     def _pause_work(self) -> None:
         """Call this repeatedly, since a program that is still starting may yet declare work."""

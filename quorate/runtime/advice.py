@@ -63,6 +63,40 @@ TOO_MANY_REPLICAS = (
     "workers each, or give the further ones QUORATE_GUEST=1 and leave them out of the DNS name"
 )
 
+# With a bucket.
+AWAITS_BUCKET = "it waits for its bucket: "
+UNUSED = _AWAITS_COMMAND + (
+    "it finds no cluster, and {} is unused. If the service is new, run `quorate init` once. If it had data, check "
+    "QUORATE_BUCKET, or run `quorate restore FILE` with a backup"
+)
+INCOMPLETE = _AWAITS_COMMAND + (
+    "it finds no cluster, and that of {url} has not stopped gracefully. Its newest backup is {age} old, and may lack "
+    "the last writes. If that cluster runs elsewhere or can return with its disks, use that. To accept the loss, run "
+    "`quorate restore {url}`"
+)
+NO_BACKUP = _AWAITS_COMMAND + (
+    "it finds no cluster, and that of {url} has left no backup. If that cluster runs elsewhere or can return with its "
+    "disks, use that. To give it up, run `quorate init --start-over`"
+)
+STRANGER = "{url} belongs to another cluster; correct QUORATE_BUCKET, or give this cluster an unused prefix"
+DAMAGED_HEAD = (
+    "it cannot use {url}: {error}. Set QUORATE_BUCKET to an unused prefix; if no member has data, then restore one of "
+    "those that `quorate backups {url}` lists"
+)
+_GIVE_BUCKET_UP = "if that bucket is gone for good, start once with QUORATE_BUCKET=off, and never use its prefix again"
+NOT_IN_BUCKET = (
+    f"the cluster has stopped with another bucket than {{url}}; correct QUORATE_BUCKET or, {_GIVE_BUCKET_UP}"
+)
+DISPLACED = (
+    "another cluster has been restored in place of this one, and has {url}. This member joins it once it finds it. If "
+    "that was a mistake, restart all members with QUORATE_BUCKET=off, and then give them an unused prefix"
+)
+BEHIND = (
+    "{url} has a newer state than the members' disks. To continue from that, start all members with empty data "
+    "directories; to keep the older state, start them with QUORATE_BUCKET=off, and then give them an unused prefix"
+)
+LACKS_BUCKET = f"the cluster has stopped with a bucket; set QUORATE_BUCKET as it was or, {_GIVE_BUCKET_UP}"
+
 _ADD_UNKNOWN = "add it with `quorate member add`, an empty directory and --join"
 _JOIN_AGAIN = "move the member's data directory aside, then start it at the same address with --join"
 # An embedded member adds itself, and its cluster may have no client port for the command line.
@@ -89,8 +123,8 @@ _FOR_DISCOVERY = {
 
 
 def awaits_operator(why_not_ready: str) -> bool:
-    """Whether a replica waits for a command or for more replicas, which must be able to reach it."""
-    return why_not_ready.startswith((_AWAITS_COMMAND, PAUSED))
+    """Whether a replica waits for its bucket, a command or more replicas, which must be able to reach it."""
+    return why_not_ready.startswith((_AWAITS_COMMAND, AWAITS_BUCKET, PAUSED))
 
 
 def is_one_off(why_not_ready: str) -> bool:

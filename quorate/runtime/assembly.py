@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from quorate.actors.metrics.metrics import Metrics
     from quorate.actors.tracing.member import MemberTracing
 
+    from .bucket.port import Bucket
     from .http_port.server import HttpServer
 
 SEED_BITS = 30
@@ -71,8 +72,8 @@ def assemble(
         has_metrics: collect metrics even if neither HTTP nor statsd is enabled.
 
     Raises:
-        SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the tracing
-            library is missing.
+        SettingsError: the state machine cannot be created, a new member has neither --peers nor --join, or the library
+            for tracing or for the bucket is missing.
         KeyFileError: the keys cannot be used.
         InsecureBind: there are no keys, and other machines could reach a port.
         CannotListen: a port is in use.
@@ -99,6 +100,7 @@ class _Site:
     machine: StateMachine | None
     tracing: MemberTracing | None
     metrics: Metrics | None
+    bucket: Bucket | None
     keys: MemberKeys
     network: Network
     disk: Disk
@@ -120,6 +122,7 @@ def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitS
         machine = None
     tracing = _tracing(settings, machine, resources)
     metrics = _metrics(settings, has_metrics)
+    bucket = ports.open_bucket() if settings.bucket and ports.open_bucket is not None else None
 
     keys = MemberKeys(settings)
     if beginning.is_bootstrapping and (problem := keys.why_not_bootstrap()):
@@ -159,6 +162,7 @@ def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitS
         machine=machine,
         tracing=tracing,
         metrics=metrics,
+        bucket=bucket,
         keys=keys,
         network=network,
         disk=disk,
@@ -191,7 +195,9 @@ def _build(
     resources.callback(forwarding.close)
     node.signals.role.add(forwarding.follow_role)
 
-    parts = Parts(settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.why_not_bootstrap)
+    parts = Parts(
+        settings, ports.loop, node, supervisor, forwarding, addresses.problem, site.why_not_bootstrap, site.bucket
+    )
     membership = Membership(parts, ports)
     state = State(settings, site.network, peers, node, supervisor, addresses, membership)
 

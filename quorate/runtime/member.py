@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
+from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -31,6 +32,16 @@ if TYPE_CHECKING:
     from .http_port.server import HttpServer
 
 READY_POLL_S = 0.05  # how often a member that is not ready checks again
+WORKERS_POLL_S = 0.01
+SPREAD_S = 0.5  # within this time, all the workers of a server that stops have noticed
+
+
+class Workers(Enum):
+    """What the other processes of a member's host are doing."""
+
+    NONE = auto()  # they are gone, or have nothing left to do before they go
+    STAYING = auto()  # one of them would take the member over
+    DRAINING = auto()
 
 
 @dataclass(eq=False, repr=False, kw_only=True)
@@ -45,6 +56,7 @@ class MemberRuntime:
         actor: the `node` while it runs, and None once it is down.
         failure: the error that stopped the node or the final flush; None if there was none.
         keeps_seat: whether another process of this host will run the member next, so that `end` hands over no seat.
+        workers: returns what the other processes of this host are doing.
     """
 
     settings: Settings
@@ -69,6 +81,7 @@ class MemberRuntime:
         self.actor: NodeActor | None = self.node
         self.failure: BaseException | None = None
         self.keeps_seat = False
+        self.workers: Callable[[], Workers] = lambda: Workers.NONE
         self._crash_dump = b""
         self._is_down = self.loop.event()
         self.node.signals.down.add(self._note_down)
@@ -80,6 +93,7 @@ class MemberRuntime:
 
     async def hand_over(self) -> None:
         """Pass on all that the cluster would miss if this member were killed, but keep serving. See `resume`."""
+        await self._await_workers()
         await self.membership.hand_over()
         await hand_over(self.loop, self.supervisor, Deadline(self.settings.stop_timeout_ms / 1000))
         await self.membership.origin.flush()
@@ -109,6 +123,8 @@ class MemberRuntime:
         """
         if self.is_restarting:
             return True  # it has nothing left to hand over
+        if not self.keeps_seat:
+            self.keeps_seat = await self._await_workers()
         self.state.ending = "it is shutting down"
         self.history.note(ENDING)
         if not self.keeps_seat:
@@ -123,6 +139,23 @@ class MemberRuntime:
             await self.loop.wait(self._is_down, None)
         await self.membership.origin.flush()
         return all_answered
+
+    async def _await_workers(self) -> bool:
+        """Let the host's other processes drain before the cluster's last stop; return whether one of them stays."""
+        began_s = self.loop.now_s()
+        has_stepped_aside = False
+        while self.settings.bucket and self.actor is not None and not self.membership.is_leaving:
+            workers = self.workers()
+            waited_s = self.loop.now_s() - began_s
+            if workers is Workers.STAYING and waited_s >= SPREAD_S:
+                return True
+            if workers is Workers.NONE or waited_s >= max(SPREAD_S, self.settings.drain_timeout_s):
+                break
+            if workers is Workers.DRAINING and not has_stepped_aside:
+                has_stepped_aside = True
+                await self.membership.step_aside()
+            await self.loop.sleep(WORKERS_POLL_S)
+        return False
 
     def close(self) -> None:
         """Sync all data, close all ports and release the data directory. A failed flush becomes `failure`.

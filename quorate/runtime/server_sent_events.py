@@ -168,4 +168,6 @@ def _lasting(status: dict[str, Any]) -> dict[str, Any]:
     lasting["followers"] = [{**follower, "silent_ms": None} for follower in followers]
     if status.get("release"):
         lasting["release"] = {**status["release"], "mixed_s": None}
+    if status.get("bucket"):
+        lasting["bucket"] = {**status["bucket"], "backup_age_s": None, "unsaved_s": None}
     return lasting

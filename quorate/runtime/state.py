@@ -131,6 +131,7 @@ class State:
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),
             **self.jobs(),
+            "bucket": self.bucket(),
             "sync": self._settings.sync.text,
             "encrypted": self.security is not None,
             "secrets": self._fingerprints(),
@@ -149,6 +150,11 @@ class State:
                 "refused": dict(statistics.refused),
             },
         }
+
+    def bucket(self) -> dict[str, Any] | None:
+        """Return the bucket's address, the age of its newest backup and of the first change after that; or None."""
+        keeper = self._membership.keeper
+        return None if keeper is None else keeper.facts()
 
     def connected(self) -> dict[str, bool]:
         """Return whether each of the other members can be reached.

@@ -13,6 +13,7 @@ from .machine_reads import RESTORING
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ..entries import Entry
     from ..node import Node
     from ..snapshot import Snapshot
     from .requests import Backup
@@ -24,6 +25,11 @@ CHECK_BYTES = 1 << 21  # per batch, which takes about 2 ms
 MAX_IDLE_ENTRIES = 100  # that a backup looks through for the last write
 
 _COMPARISON_KINDS = (bytes([COMPARE]), bytes([EXPECT]), bytes([CHECK]))
+
+
+def is_write(entry: "Entry") -> bool:
+    """Whether an entry may change what a backup holds. Elections and comparisons go on in an idle cluster."""
+    return entry.kind != NOOP and not (entry.kind == COMMAND and entry.data[:1] in _COMPARISON_KINDS)
 
 
 class _Request:
@@ -115,12 +121,11 @@ class SharedSnapshots:
         return taken
 
     def _last_write(self) -> int:
-        """Return the last entry that a backup must cover. Elections and comparisons go on in an idle cluster."""
+        """Return the last entry that a backup must cover."""
         log = self._node.log
         index = log.applied_index
         while index > max(log.base_index, log.applied_index - MAX_IDLE_ENTRIES, 1):
-            entry = log.entry(index)
-            if entry.kind != NOOP and not (entry.kind == COMMAND and entry.data[:1] in _COMPARISON_KINDS):
+            if is_write(log.entry(index)):
                 break
             index -= 1
         return index

@@ -787,10 +787,10 @@ class ClientPort:
         if self._service is not None:
             about["service"] = self._service()
         if actor is not None:
-            commit_index, committed = actor.committed
+            _, committed = actor.committed
             # Include both configurations, since a pending change may still be rolled back.
             members = sorted({*committed.members, *actor.configuration.members})
-            about.update(origin(actor.session_machine), members=members, commit_index=commit_index)
+            about.update(origin(actor.session_machine), members=members, commit_index=actor.commit_index)
             about.update(feature_level=actor.feature_level, traces=self.tracing is not None)
         return {**about, **ways(self._addresses, self._network.security)}
 

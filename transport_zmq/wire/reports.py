@@ -14,8 +14,9 @@ to agree on seats (M22), and when two clusters meet; a release before 0.3 refuse
 Release 0.4 refuses details, so they go only to a member whose reports have `READS_DETAILS`:
 
     marker         1 byte    0, with which no configuration begins
-    flags          1 byte    the next eight bits of `Standing`
+    flags          2 bytes   the next sixteen bits of `Standing`
     charter        8 bytes
+    bucket         24 bytes  the three numbers of `BucketNews`
     count          1 byte    of the ids that its cluster replaces
     length         2 bytes   of the service
     replaces       8 bytes each
@@ -41,7 +42,7 @@ UNKNOWN_AGE_MS = (1 << 64) - 1  # the cluster was restored, or the sender got it
 MAX_REPLACED = 32
 
 _HEAD = struct.Struct(">BQQH")
-_DETAILS = struct.Struct(">xBQBH")
+_DETAILS = struct.Struct(">xHQ3QBH")
 _QUESTION, _LIVE = 1, 2
 # Nearly every report repeats one of a few configurations, which are most of its cost.
 _encode = lru_cache(maxsize=8)(Configuration.encode)
@@ -65,9 +66,26 @@ class Standing(Flag):
     LISTS_RECEIVER = 1 << 11  # its last lookup has returned the receiver's host
     PAUSED = 1 << 12  # it leads, and has too few voters to accept writes
     MISSES_CLUSTER = 1 << 13  # it is empty, and knows that there has been a cluster, or may have been
+    KEEPS_BUCKET = 1 << 14  # it has `bucket`
+    UNCLEARED = 1 << 15  # it has yet to learn that its cluster may serve from that
+    MAY_LEAVE = 1 << 16  # it leads, and the voters that are stopping need not wait for the cluster's last stop
 
 
 _KNOWN_FLAGS = sum(each.value for each in Standing)
+
+
+class BucketNews(NamedTuple):
+    """What a member knows of its cluster's backups. All are 0 without a bucket.
+
+    Attributes:
+        fingerprint: of the bucket's address, once the cluster is known to hold it.
+        backup_ms: when the newest backup was taken, in milliseconds since 1970.
+        unsaved_ms: for how long there has been a change that this backup lacks.
+    """
+
+    fingerprint: int = 0
+    backup_ms: int = 0
+    unsaved_ms: int = 0
 
 
 class Details(NamedTuple):
@@ -81,6 +99,7 @@ class Details(NamedTuple):
     service: str = ""
     charter: int = 0
     replaces: tuple[int, ...] = ()
+    bucket: BucketNews = BucketNews()
 
 
 class Report(NamedTuple):
@@ -103,7 +122,9 @@ class Report(NamedTuple):
         if self.details is not None:
             service = self.details.service.encode()
             replaces = self.details.replaces
-            parts.append(_DETAILS.pack(more_flags, self.details.charter, len(replaces), len(service)))
+            parts.append(
+                _DETAILS.pack(more_flags, self.details.charter, *self.details.bucket, len(replaces), len(service))
+            )
             parts.append(struct.pack(f">{len(replaces)}Q", *replaces) + service)
         if self.configuration is not None:
             parts.append(_encode(self.configuration))
@@ -118,9 +139,9 @@ def report_in(body: memoryview) -> Report:
         reason = struct.unpack_from(f"{length}s", body, _HEAD.size)[0].decode()
         rest = bytes(body[_HEAD.size + length :])
         if rest.startswith(b"\0"):
-            more_flags, charter, count, length = _DETAILS.unpack_from(rest)
+            more_flags, charter, *bucket, count, length = _DETAILS.unpack_from(rest)
             *replaces, service = struct.unpack_from(f">{count}Q{length}s", rest, _DETAILS.size)
-            details = Details(service.decode(), charter, tuple(replaces))
+            details = Details(service.decode(), charter, tuple(replaces), BucketNews(*bucket))
             flags |= more_flags << 8
             rest = rest[_DETAILS.size + 8 * count + length :]
         configuration = _decode(rest) if rest else None

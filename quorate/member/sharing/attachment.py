@@ -42,7 +42,7 @@ _NO_COPY = (
 )
 
 # The fields of `View` that still hold when an owner is gone. Local reads depend on them during a takeover.
-_LASTING_FIELDS = ("current_ms", "has_state", "is_removed", "yield_reason", "parents")
+_LASTING_FIELDS = ("current_ms", "has_state", "is_removed", "yield_reason", "parents", "cleared")
 
 
 class Copying(Enum):

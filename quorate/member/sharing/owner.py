@@ -19,12 +19,13 @@ from quorate.raft.errors import RaftError
 from quorate.raft.machines import kv_ranges
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.members.tenure import Tenure
+from quorate.runtime.member import Workers
 from quorate.transport_zmq.sockets.client_listener import FULL, GONE, SENT
 from quorate.transport_zmq.wire.calls import CALLS, Part
 from quorate.transport_zmq.wire.client_answers import of_error
 
 from .copies import Feed, checksums_of
-from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, Roster, View
+from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Message, Pipe, Receiver, Role, Roster, View
 
 if TYPE_CHECKING:
     from quorate.client.core import Core
@@ -76,6 +77,7 @@ class Owner:
     """Serves the processes of a member that this process runs, from its launch to its release.
 
     Args:
+        cleared: see `View`; as the last owner has reported it.
         wake: called when `check` is due early, or the member should stop because it has a `successor` or `has_left`.
 
     Attributes:
@@ -95,6 +97,7 @@ class Owner:
         core: Core[MemberLinks],
         roster: Roster,
         is_takeover: bool,
+        cleared: int,
         wake: Callable[[], object],
     ) -> None:
         assert runtime.supervisor.node is not None
@@ -118,6 +121,9 @@ class Owner:
         self._grants_from_ms = runtime.clock.now_ms()
         if is_takeover:
             self._grants_from_ms += REATTACH_MS  # one of the others may still be running a job (contract H12)
+        if runtime.membership.keeper is not None:
+            runtime.membership.keeper.note_takeover(cleared)
+        runtime.workers = self._workers
         signals = self.node.signals
         signals.contact.add(self.node.staleness_ms)  # for its effect: it brings a leader's `current_ms` up to date
         for signal in (signals.role, signals.contact, signals.down):
@@ -135,6 +141,14 @@ class Owner:
         """The masters and reloaders that have a child among the member's processes; see `Roster.lineage`."""
         _, own = self._roster.lineage()
         return sorted(filter(None, {own, *(each.candidate.parent for each in self.attached)}))
+
+    def _workers(self) -> Workers:
+        others = [each for each in self._roster.present() if each.pid != self._roster.pid]
+        if any(each.role in (Role.WORKER, Role.RELOADED) for each in others):
+            return Workers.STAYING
+        drained = {each.drained_pid for each in self.attached}
+        is_draining = any(each.role is Role.STOPPING and each.pid not in drained for each in others)
+        return Workers.DRAINING if is_draining else Workers.NONE
 
     def accept(self, pipe: Pipe) -> None:
         """Serve a process that has connected."""
@@ -323,6 +337,7 @@ class Owner:
             leases_ticks=self.leases_ticks,
             parents=self.parents,
             is_paused=node.log.is_paused,
+            cleared=node.cluster if node.is_cleared else 0,
         )
 
 
@@ -330,10 +345,14 @@ class AttachedProcess(Receiver):
     """The owner's end of the connection to one attached process.
 
     Messages for the process are collected, and sent together between the node's batches.
+
+    Attributes:
+        drained_pid: its process id, once it has been told to stop and has drained.
     """
 
     def __init__(self, owner: Owner, pipe: Pipe) -> None:
         self.candidate = Candidate()
+        self.drained_pid = 0
         self._owner = owner
         self._pipe = pipe
         self._node = owner.node
@@ -368,6 +387,9 @@ class AttachedProcess(Receiver):
 
     def on_parent(self, parent: int) -> None:
         self.candidate.parent = parent
+
+    def on_drained(self, pid: int) -> None:
+        self.drained_pid = pid
 
     def on_jobs(self, is_willing: bool, is_busy: bool, done: int) -> None:
         candidate = self.candidate

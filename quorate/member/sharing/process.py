@@ -235,6 +235,7 @@ class Process:
             core=self.core,
             roster=self.rendezvous.roster,
             is_takeover=is_takeover,
+            cleared=self.attachment.node.cleared,
             wake=self.wake,
         )
         self.state = Owning(self, owner)

@@ -89,6 +89,7 @@ class View:
         granted: the last token with which the receiver was allowed to run jobs.
         leases_ticks, parents: see `Owner`.
         is_paused: whether commands wait while the node works on its whole state.
+        cleared: the id of the node's cluster, if that is known to hold its bucket; see `Node.is_cleared`.
     """
 
     edition: Sequence[Any] = ()
@@ -121,6 +122,7 @@ class View:
     leases_ticks: bool = False
     parents: Sequence[int] = ()
     is_paused: bool = False
+    cleared: int = 0
 
 
 class Receiver:

@@ -30,6 +30,7 @@ class Archive:
         await bucket.sizes(name)
         first = await bucket.put(name, b"first")
         await bucket.put(name, b"second", first)
+        await bucket.get(name)
         is_ignored = await self._is_written(name, None) or await self._is_written(name, first)
         await bucket.delete(name)
         if is_ignored:

@@ -15,7 +15,7 @@ from .port import BucketError
 FORMAT = 1
 FOLDER = "backups/"
 SUFFIX = ".backup"
-MAX_FORMER = 100
+MAX_FORMER = 64
 _TIME = "%Y%m%dT%H%M%S.%fZ"
 
 
@@ -58,19 +58,20 @@ class Copy(NamedTuple):
 
 
 class Claimant(NamedTuple):
-    """A cluster that compares itself with the head."""
+    """A cluster that compares itself with the head, and the end of the log of the member that speaks for it."""
 
     cluster: int
     root: int
     lineage: Lineage
+    last_index: int
 
 
 class Relation(Enum):
     """What a cluster is to the head."""
 
     HOLDER = auto()
-    HEIR = auto()  # it has started from the complete backup, and may resume
-    SUCCESSOR = auto()  # there is no head, or a command has started it in place of the holder
+    HEIR = auto()  # it has started from the complete backup
+    SUCCESSOR = auto()  # there is no head, or it was started from a backup in place of the holder
     SUPERSEDED = auto()  # another cluster has taken its place
     STRANGER = auto()
 
@@ -84,6 +85,7 @@ class Head:
         cluster, root: the ids of the holder; see `Configuration`.
         charter, replaces: the holder's `Lineage`. A cluster that no command has started gets a random charter.
         former: the root and the charter of each earlier holder that a command has replaced, the most recent first.
+        overruled: the ids of the most recent holders and heirs that have lost their place to another.
         index: the entry of the holder's log that the last write was about.
         is_complete: whether that entry is a stop that has not been resumed, and `backup` has all writes before it.
         heir: the id drawn by the replica that is starting from `backup`, or 0.
@@ -95,6 +97,7 @@ class Head:
     charter: int
     replaces: tuple[int, ...] = ()
     former: tuple[tuple[int, int], ...] = ()
+    overruled: tuple[int, ...] = ()
     index: int = 0
     is_complete: bool = False
     backup: Copy | None = None
@@ -105,22 +108,36 @@ class Head:
         return Lineage(self.cluster, self.charter, self.replaces)
 
     def backed_up(self, claimant: Claimant, backup: Copy) -> Head | None:
-        """Name a backup that the holder has taken while it served."""
+        """Name a backup of the holder in which it is not stopped."""
         if self.cluster != claimant.cluster or backup.index <= self.index:
             return None
-        return replace(self, index=backup.index, is_complete=False, backup=backup, heir=0)
+        return replace(self._with(self.cluster, heir=0), index=backup.index, is_complete=False, backup=backup)
 
     def marked(self, claimant: Claimant, stop_index: int, backup: Copy) -> Head | None:
-        """Name a backup that has all writes before a committed stop."""
-        if relation(self, claimant) not in (Relation.HOLDER, Relation.HEIR) or stop_index <= self.index:
+        """Name a backup that has all writes before a committed stop of the holder."""
+        if self.cluster != claimant.cluster or stop_index <= self.index:
             return None
-        return replace(self, cluster=claimant.cluster, index=stop_index, is_complete=True, backup=backup, heir=0)
+        return replace(self._with(self.cluster, heir=0), index=stop_index, is_complete=True, backup=backup)
 
     def resumed(self, claimant: Claimant, stop_index: int) -> Head | None:
-        """Withdraw the mark of a committed stop, whether it has arrived or is still to come."""
-        if relation(self, claimant) not in (Relation.HOLDER, Relation.HEIR) or stop_index < self.index:
+        """Withdraw the mark of a committed stop of the holder, whether it has arrived or is still to come."""
+        if self.cluster != claimant.cluster or stop_index < self.index:
             return None
-        return replace(self, cluster=claimant.cluster, index=stop_index, is_complete=False, heir=0)
+        return replace(self._with(self.cluster, heir=0), index=stop_index, is_complete=False)
+
+    def bequeathed(self, heir: int) -> Head:
+        """Name the replica that starts from the backup."""
+        return self._with(self.cluster, heir=heir)
+
+    def inherited(self, claimant: Claimant, stop_index: int) -> Head | None:
+        """Make the heir, whose log begins with this stop, the holder. The mark stays."""
+        if self.heir != claimant.cluster or not self.is_complete:
+            return None
+        return replace(self._with(self.heir, heir=0), index=stop_index)
+
+    def _with(self, cluster: int, *, heir: int) -> Head:
+        losers = [id for id in (self.heir, self.cluster) if id not in (0, cluster, heir)]
+        return replace(self, cluster=cluster, heir=heir, overruled=(*losers, *self.overruled)[:MAX_FORMER])
 
     def encode(self) -> bytes:
         backup = self.backup and {"name": self.backup.name, "bytes": self.backup.size_bytes}
@@ -136,6 +153,7 @@ class Head:
             head = cls(
                 **{name: _number(fields[name]) for name in ("serial", "cluster", "root", "charter", "index", "heir")},
                 replaces=tuple(map(_number, fields["replaces"])),
+                overruled=tuple(map(_number, fields["overruled"])),
                 former=tuple((_number(root), _number(charter)) for root, charter in fields["former"]),
                 is_complete=fields["is_complete"] is True,
                 backup=fields["backup"] and _copy(fields["backup"]),
@@ -156,9 +174,14 @@ def relation(head: Head | None, claimant: Claimant) -> Relation:
         return Relation.HOLDER
     if head.heir == claimant.cluster:
         return Relation.HEIR
-    if claimant.root == head.root or any(claimant.root == root for root, _ in head.former):
+    if claimant.cluster in head.overruled or lineage.charter in head.overruled:
         return Relation.SUPERSEDED
-    if head.charter in lineage.replaces:
+    if claimant.root == head.root:
+        # A cluster that is ahead has moved on to another prefix, and this one is out of date.
+        return Relation.SUPERSEDED if claimant.last_index < head.index else Relation.STRANGER
+    if any(claimant.root == root for root, _ in head.former):
+        return Relation.SUPERSEDED
+    if head.charter in lineage.replaces or head.heir == lineage.charter != 0:
         return Relation.SUCCESSOR
     has_lost_race = any(charter in lineage.replaces for _, charter in head.former)
     return Relation.SUPERSEDED if has_lost_race or lineage.charter in head.replaces else Relation.STRANGER
@@ -168,11 +191,14 @@ def claimed(head: Head | None, claimant: Claimant, spare_charter: int) -> Head |
     """Return the head with a successor as its holder; None for any other cluster."""
     if relation(head, claimant) is not Relation.SUCCESSOR:
         return None
+    charter = claimant.lineage.charter or spare_charter
+    overruled = () if head is None else (head.heir, *head.overruled)
     return Head(
         cluster=claimant.cluster,
         root=claimant.root,
-        charter=claimant.lineage.charter or spare_charter,
+        charter=charter,
         replaces=claimant.lineage.replaces,
+        overruled=tuple(id for id in overruled if id not in (0, charter))[:MAX_FORMER],
         former=() if head is None else ((head.root, head.charter), *head.former)[:MAX_FORMER],
     )
 

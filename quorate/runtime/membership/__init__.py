@@ -22,13 +22,16 @@ These modules use only the member's loop and ports, so the simulator runs them a
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from quorate.actors.log import logger
 from quorate.actors.storage.ownership import JOINING, ORIGIN
+from quorate.actors.supervision.runner import Task
 from quorate.raft.quorum import majority
+from quorate.runtime.advice import LACKS_BUCKET
 from quorate.runtime.ports import Ports
 from quorate.transport_zmq.wire.frame import Header
-from quorate.transport_zmq.wire.reports import Details, Report, Standing
+from quorate.transport_zmq.wire.reports import BucketNews, Details, Report, Standing
 
 from .absence import AbsentVoters
 from .admission import Admission, Turns
@@ -38,9 +41,12 @@ from .discovery import Discovery
 from .joining import Joining
 from .origin import Origin, Parts
 from .outage import Outage
-from .renewal import Renewal
+from .renewal import Holding, Renewal
 from .seats import Intent, Seats
 from .yielding import Yielding
+
+if TYPE_CHECKING:
+    from quorate.runtime.bucket.keeper import Keeper
 
 
 class Membership:
@@ -49,6 +55,7 @@ class Membership:
     Create it once the node has started, and before the node's first batch.
 
     Attributes:
+        keeper: the member's part in its cluster's bucket; None without one.
         tasks: the coroutine functions to run on the member's loop until the member stops.
     """
 
@@ -63,18 +70,25 @@ class Membership:
         self._attendance = Attendance(parts, census, self._seats)
         self._turns = Turns(parts, census)
         self._admission = Admission(parts, census, self._attendance, self._turns)
-        self._renewal = Renewal(parts, ports.directory, discovery, lambda: self._seats.is_stopping)
+        self._renewal = Renewal(parts, ports.directory, discovery, lambda: self._seats.is_stopping, self._holding)
         self.joining = Joining(
             parts, census, self._attendance, self._admission, discovery, self._renewal, ports.directory.file(JOINING)
         )
         self._outage = Outage(parts, census)
         self._yielding = Yielding(parts, census, self.origin)
         self._absent = AbsentVoters(parts, self.joining, self._seats)
-        self.tasks = [self.joining.run, self._watch]
-        if settings.absence_s:
+        self.tasks: list[Task] = [self.joining.run, self._watch]
+        self.keeper: Keeper | None = None
+        if settings.bucket:
+            from quorate.runtime.bucket.keeper import Keeper  # most members have no bucket
+
+            self.keeper = Keeper(parts, ports, census, discovery, self._renewal, self._seats)
+            self.tasks += self.keeper.tasks
+        if settings.absence_s or settings.bucket:
             self.tasks.append(self._attend)
         if settings.replicas:
             parts.actor.require_disks(majority(settings.replicas))
+        if settings.replicas or settings.bucket:
             self.tasks.append(self._renewal.run)
         if discovery is not None:
             self.tasks += [discovery.resolve, discovery.survey]
@@ -82,8 +96,17 @@ class Membership:
     @property
     def problem(self) -> str:
         """Why the member is not ready, as far as its membership goes; or ""."""
+        if self.keeper is None and self._parts.actor.configuration.stop_index:
+            return LACKS_BUCKET
+        if self.keeper is not None and (problem := self.keeper.problem):
+            return problem
         outage = "" if self._parts.actor.hears_leader else self._outage.problem
         return outage or self._attendance.why_paused() or self.joining.problem
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether `hand_over` has been called, and not been undone."""
+        return self._seats.intent is Intent.LEAVING
 
     @property
     def must_restart(self) -> bool:
@@ -105,9 +128,15 @@ class Membership:
             self._census.meet(header)
             return
         self._census.receive(header, report)
-        if self._parts.settings.replicas:
+        actor = self._parts.actor
+        if self._parts.settings.replicas or self.keeper is not None:
             self._note_replica(Heard(header, report, self._parts.loop.now_s()))
-        if header.cluster not in self.replaces and self._renewal.record.order is None:
+        answer = self._census.answers.get(header.sender)
+        is_ours = header.cluster == actor.cluster != 0
+        if self.keeper is not None and is_ours and answer is not None and answer.report is report:
+            self.keeper.hear(answer)
+        is_held = actor.is_held or Standing.UNCLEARED in report.standing  # the bucket decides between the two
+        if header.cluster not in self.replaces and self._renewal.record.order is None and not is_held:
             self._yielding.judge(header, report)
         self._seats.look()
 
@@ -120,6 +149,8 @@ class Membership:
         """Prepare to stop: pass on this member's seat, or its place in the queue for one. Writes may pause."""
         await self.joining.give_up()
         await self._attendance.hand_over(Intent.LEAVING)
+        if self.keeper is not None:
+            await self.keeper.await_last_stop()
 
     def resume(self) -> None:
         """Undo `step_aside` and `hand_over`, so that the member asks for a seat again."""
@@ -156,10 +187,16 @@ class Membership:
 
     def _details(self) -> Details:
         lineage = self._renewal.lineage
-        return Details(self.service, lineage.charter, lineage.replaces)
+        news = BucketNews() if self.keeper is None else self.keeper.news()
+        return Details(self.service, lineage.charter, lineage.replaces, news)
+
+    def _holding(self) -> Holding:
+        return Holding() if self.keeper is None else self.keeper.holding()
 
     def _standing(self, receiver: str) -> Standing:
         standing = self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
+        if self.keeper is not None:
+            standing |= self.keeper.standing()
         if not self.joining.is_listed:
             standing |= Standing.UNLISTED
         if self.joining.misses_cluster:
@@ -178,7 +215,16 @@ class Membership:
             if self._renewal.record.order is None:
                 self._yielding.look()
             self._absent.look()
+            self._resume_without_bucket()
             await self.origin.save_or_wait(self._parts.settings.election_timeout_ms / 1000)
+
+    def _resume_without_bucket(self) -> None:
+        """Only an explicit off does that: the bucket keeps its mark, and replicas would go on from its stale backup."""
+        actor = self._parts.actor
+        is_off = self.keeper is None and "bucket" not in self._parts.settings.defaulted
+        if is_off and actor.configuration.stop_index and actor.may_reconfigure:
+            logger.warning("the cluster resumes without its bucket; never start empty replicas with that prefix again")
+            actor.set_stopped(False)
 
     async def _attend(self) -> None:
         while True:
@@ -186,5 +232,5 @@ class Membership:
             if not self._parts.actor.actor_stopped.is_set():
                 self._attendance.look()
                 self._seats.look()
-                if self._parts.settings.replicas:
+                if self._parts.settings.replicas and not (self.keeper is not None and self.keeper.is_continuing):
                     self._outage.look(self.joining.peers)

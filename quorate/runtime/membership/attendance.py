@@ -37,7 +37,7 @@ class Attendance:
         self._settled_s = -math.inf  # when a leader last had no plans for this member
         self._removed_s = math.inf  # when it learned of its removal
         self._willing_s = math.inf  # since when its reports ask for a seat
-        if self._settings.absence_s:
+        if self._settings.absence_s or self._settings.bucket:
             self._actor.signals.role.add(self.check_in)
 
     def standing(self, receiver: str, *, may_take_seat: bool) -> Standing:
@@ -52,7 +52,7 @@ class Attendance:
         self._willing_s = min(self._willing_s, self._loop.now_s()) if Standing.WANTS_SEAT in standing else math.inf
         if self._seats.is_settled(receiver):
             standing |= Standing.SETTLED
-        if self._actor.why_paused():
+        if self._actor.why_paused() and not self._actor.is_held:
             standing |= Standing.PAUSED
         return standing
 
@@ -69,6 +69,8 @@ class Attendance:
         actor = self._actor
         if not actor.has_state:
             return actor.hears_leader
+        if actor.is_held:
+            return actor.is_current  # a new cluster serves, and so replays and switches, only once it has its voters
         return actor.is_current and actor.has_replayed and not actor.why_machine_not_ready()
 
     def check_in(self) -> None:
@@ -150,7 +152,7 @@ class Attendance:
         voters. The wait ends early if no majority is reachable, after `handover_timeout_s`, or with another intent.
         """
         self._seats.intent = intent
-        if not self.has_seats:
+        if not (self.has_seats or self._settings.bucket):
             return
         actor = self._actor
         began_s = reached_s = self._loop.now_s()

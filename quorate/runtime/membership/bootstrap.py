@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from quorate.actors.log import logger
 from quorate.raft.membership import Configuration
-from quorate.runtime.advice import CLUSTER_GONE, NEEDS_INIT, SOME_SILENT
+from quorate.runtime.advice import CLUSTER_GONE, NEEDS_INIT, SOME_SILENT, UNUSED
 from quorate.transport_zmq.wire.reports import Standing
 
 from .census import Census
@@ -49,8 +49,15 @@ class Bootstrap:
 
     async def attempt(self) -> None:
         """Give the node its initial configuration, unless a cluster may exist."""
-        if self._discovery is not None and (not self._settings.may_bootstrap or self._is_cluster_missed):
+        bucket = self._settings.bucket
+        if self._discovery is not None and (obstacle := self._why_not_eligible(self._discovery)):
+            self._progress.note_obstacle(obstacle)
+        elif bucket and not self._renewal.holding().is_unused:
+            self._progress.problem = f"it is looking for the cluster of {bucket}"  # `Keeper` says more
+        elif self._discovery is not None and (not self._settings.may_bootstrap or self._is_cluster_missed):
             self._await_command(self._discovery)
+        elif bucket:
+            self._progress.note_obstacle(self._misnamed() or UNUSED.format(bucket), NOTICE_TIMEOUTS)
         elif not self._settings.may_bootstrap:
             self._progress.note_obstacle(
                 "it finds no cluster to join; to bootstrap a new, empty one, unset QUORATE_JOIN"
@@ -93,13 +100,17 @@ class Bootstrap:
         if self._listed:
             self._census.survey(())
 
+    def _why_not_eligible(self, discovery: Discovery) -> str:
+        needs_command = not self._settings.may_bootstrap or self._is_cluster_missed
+        return discovery.why_not_eligible() if needs_command else ""
+
     def _await_command(self, discovery: Discovery) -> None:
-        assert self._settings.discover is not None
-        if obstacle := discovery.why_not_eligible():
-            self._progress.note_obstacle(obstacle)
-            return
-        advice = CLUSTER_GONE if self._is_cluster_missed else NEEDS_INIT
-        obstacle = advice.format(self._settings.discover.host)
+        settings = self._settings
+        assert settings.discover is not None
+        if self._is_cluster_missed:
+            obstacle = CLUSTER_GONE.format(settings.discover.host)
+        else:
+            obstacle = UNUSED.format(settings.bucket) if settings.bucket else NEEDS_INIT.format(settings.discover.host)
         if silent := discovery.silent:
             obstacle += SOME_SILENT.format(", ".join(silent))
         self._progress.note_obstacle(obstacle, NOTICE_TIMEOUTS)

@@ -92,7 +92,7 @@ class Plan:
     @property
     def needs_confirmation(self) -> bool:
         """Whether it may give up data that still exists."""
-        has_data = any(each.has_data for each in self.replicas.values())
+        has_data = any(each.has_data or each.bucket.ids for each in self.replicas.values())
         return self.goal is Goal.START_OVER or (self.goal is not Goal.INIT and (has_data or bool(self.silent)))
 
     def describe(self) -> str:
@@ -110,6 +110,10 @@ class Plan:
             lines.append(f"{name} starts a cluster from the backup. Writes after the backup are lost.")
         else:
             lines.append(f"{name} starts an empty cluster.")
+        for url in sorted({each.bucket.url for each in self.replicas.values() if each.bucket.ids}):
+            lines.append(
+                f"The new cluster takes {url} over. If the cluster that has it still runs, that one will stop."
+            )
         if self.needs_confirmation:
             lines.append("Each replica, also one that returns later with newer writes, sets its data aside and joins.")
         return "\n".join(lines)
@@ -268,6 +272,9 @@ class Founding:
             return f"{name} lists only replicas of another service; check that QUORATE_DISCOVER is the replicas' own"
         if busy := [each.name for each in replicas.values() if each.is_busy]:
             return f"{', '.join(busy)} is stopping or restarting"
+        for each in replicas.values():
+            if each.bucket.problem:
+                return f"{each.name} cannot use {each.bucket.url}: {each.bucket.problem}"
         missing = _missing_founders(replicas)
         if missing and goal is Goal.INIT:
             self._addresses += [address for address in missing if address not in self._addresses]
@@ -397,8 +404,14 @@ def _check_may_start(goal: Goal, replicas: dict[str, Description]) -> None:
             remedy = "start more replicas if writes are paused"
             if goal is not Goal.RECOVER:
                 remedy = "to replace it, first stop all replicas, and start them with empty data directories"
+                remedy += ", and with an unused prefix in QUORATE_BUCKET" if each.bucket.url else ""
             raise ClusterExists(f"nothing was changed: the cluster of {each.name} has a leader; {remedy}")
     for each in replicas.values():
+        if goal is Goal.INIT and each.bucket.ids:
+            raise ClusterExists(
+                f"nothing was changed: {each.bucket.url} has a cluster already. See the log of {each.name} for how to "
+                "continue it, or give a new service an unused prefix"
+            )
         if goal is Goal.INIT and (each.has_data or each.known_ids):
             raise ClusterExists(
                 f"nothing was changed: {each.name} {'has' if each.has_data else 'has heard of'} a cluster. If that "
@@ -450,7 +463,7 @@ def _why_not_recover(replicas: dict[str, Description]) -> str:
 
 
 def _choose_founder(goal: Goal, replicas: dict[str, Description]) -> str:
-    by_name = sorted(replicas, key=lambda address: replicas[address].name)
+    by_name = sorted(replicas, key=lambda address: (replicas[address].is_witness, replicas[address].name))
     if goal is not Goal.RECOVER:
         return by_name[0]
     replaced = {id for each in replicas.values() for id in each.lineage.replaces}
@@ -471,7 +484,8 @@ def _open_founders(replica: Description) -> tuple[tuple[int, str], ...]:
 def _replaced_ids(replicas: Iterable[Description], cluster: int) -> list[int]:
     """Return the ids of all clusters that exist or may, the most recent first."""
     replicas = list(replicas)
-    ids = [cluster, *(each.clusters[0] for each in replicas), *(each.pledge.charter for each in replicas)]
+    ids = [cluster, *(id for each in replicas for id in each.bucket.ids)]
+    ids += [*(each.clusters[0] for each in replicas), *(each.pledge.charter for each in replicas)]
     ids += [id for each in replicas for id in (*each.known_ids, *each.pledge.overruled)]
     return [id for id in dict.fromkeys(ids) if id][:MAX_REPLACED]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.actors.log import logger
 from quorate.actors.runtime.loop import Loop
@@ -15,6 +15,9 @@ from quorate.actors.supervision.supervisor import Supervisor
 from quorate.runtime.forwarding import Forwarding
 from quorate.runtime.settings import Settings
 from quorate.transport_zmq.wire.reports import UNKNOWN_AGE_MS
+
+if TYPE_CHECKING:
+    from quorate.runtime.bucket.port import Bucket
 
 FLUSH_S = 1.0
 FLUSH_POLL_S = 0.002
@@ -31,6 +34,7 @@ class Parts(NamedTuple):
     forwarding: Forwarding
     why_unreachable: Callable[[str], str]
     why_not_bootstrap: Callable[[], str] = lambda: ""
+    bucket: Bucket | None = None
 
 
 class Origin:

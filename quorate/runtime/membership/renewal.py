@@ -30,13 +30,32 @@ ANSWER_S = 0.1  # for an answer to leave, before the member stops to renew its d
 LOCK_S = 60.0
 
 
+class Holding(NamedTuple):
+    """What a replica knows of its bucket.
+
+    Attributes:
+        url: "" if it has none.
+        ids: those by which the head knows its cluster; empty if the prefix is unused.
+        problem: why it cannot use the bucket, or "".
+    """
+
+    url: str = ""
+    ids: tuple[int, ...] = ()
+    problem: str = ""
+
+    @property
+    def is_unused(self) -> bool:
+        return not (self.ids or self.problem)
+
+
 class Description(NamedTuple):
     """What a replica tells the command about itself.
 
     Attributes:
         service: the name that lists it; see `Details`.
         neighbours: the addresses at which it has just found replicas of that service.
-        clusters: the ids of the cluster whose data it has and of the one that it has heard of; 0 for none.
+        clusters: the id and the root of the cluster whose data it has, and the id of the one that it has heard of; 0
+            for none.
         log: the term and the index of its last entry.
         voters: the voter sets of its newest configuration, as incarnations.
         silent_ms: for how long it has not been up to date; -1 if it has not been since it started.
@@ -52,7 +71,8 @@ class Description(NamedTuple):
     service: str
     neighbours: list[str]
     seats: int
-    clusters: tuple[int, int]
+    clusters: tuple[int, int, int]
+    bucket: Holding
     lineage: Lineage
     pledge: Pledge
     log: tuple[int, int]
@@ -61,6 +81,7 @@ class Description(NamedTuple):
     is_live: bool
     is_automatic: bool
     is_busy: bool
+    is_witness: bool
     secret_problem: str
     failure: str
 
@@ -71,7 +92,7 @@ class Description(NamedTuple):
     @property
     def known_ids(self) -> list[int]:
         """The ids of all clusters that it knows to exist, and of their charters."""
-        ids = [*self.clusters, self.lineage.cluster, self.lineage.charter, *self.lineage.replaces]
+        ids = [*self.clusters, *self.bucket.ids, self.lineage.cluster, self.lineage.charter, *self.lineage.replaces]
         return [id for id in dict.fromkeys(ids) if id]
 
     @property
@@ -83,6 +104,8 @@ class Description(NamedTuple):
     def decode(cls, answer: Mapping[str, Any]) -> Description:
         fields = {name: answer[name] for name in cls._fields}
         fields["clusters"] = tuple(fields["clusters"])
+        url, ids, problem = fields["bucket"]
+        fields["bucket"] = Holding(url, tuple(ids), problem)
         fields["log"] = tuple(fields["log"])
         fields["voters"] = tuple(map(tuple, fields["voters"]))
         fields["lineage"] = Lineage.decode(fields["lineage"])
@@ -95,13 +118,19 @@ class Renewal:
 
     Args:
         is_stopping: returns whether the replica is about to stop.
+        holding: returns what it knows of its bucket.
 
     Attributes:
         must_restart: whether it has stopped the node, so that the directory can be renewed.
     """
 
     def __init__(
-        self, parts: Parts, directory: Directory, discovery: Discovery | None, is_stopping: Callable[[], bool]
+        self,
+        parts: Parts,
+        directory: Directory,
+        discovery: Discovery | None,
+        is_stopping: Callable[[], bool],
+        holding: Callable[[], Holding],
     ) -> None:
         self.must_restart = False
         self._parts = parts
@@ -111,10 +140,11 @@ class Renewal:
         self._directory = directory
         self._discovery = discovery
         self._is_stopping = is_stopping
+        self.holding = holding
         self._file = directory.file(CHARTER)
         self._stored = Record.decode(self._file.read())
         self.record = self._stored
-        self._lock = parts.loop.lock()  # held while the file is written
+        self._lock = parts.loop.lock()  # held while the file or a backup is written
         self._changed = parts.loop.event()
 
     @property
@@ -129,6 +159,11 @@ class Renewal:
         """Whether a command has chosen this replica to start an empty cluster."""
         lineage = self._stored.lineage
         return bool(lineage.charter) and not lineage.cluster and self.record.order is None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the replica is about to stop, or to renew its directory."""
+        return self.record.order is not None or self._is_stopping()
 
     async def run(self) -> None:
         """Store each change of the record, and stop the node once the file has an order."""
@@ -156,26 +191,39 @@ class Renewal:
         theirs = Lineage(header.cluster, details.charter, details.replaces)
         own = actor.cluster or actor.configuration.cluster
         has_state = bool(actor.configuration.members) or self.must_bootstrap
-        if has_state and own != theirs.cluster and {own, self.lineage.charter} & {*theirs.replaces}:
+        if has_state and own != theirs.cluster and {own, actor.root, self.lineage.charter} & {*theirs.replaces}:
             if may_replace:
-                self._retire(header.sender, theirs)
+                self.retire(f"a command has replaced its cluster by that of {header.sender}", theirs)
         elif own == theirs.cluster and theirs.charter:
             self._update(record._replace(met=own, lineage=theirs))
         elif own in (0, theirs.cluster) and theirs.cluster not in record.lineage.replaces:
             self._update(record._replace(met=theirs.cluster))
 
-    def _retire(self, successor: str, lineage: Lineage) -> None:
-        name = self._settings.name
-        reason = f"a command has replaced its cluster by that of {successor}, which it joins"
-        logger.warning("{} sets its data aside: {}", name, reason)
-        self._actor.set_yield_reason(reason)
-        self._update(self.record._replace(order=Order(self._actor.incarnation, Source.NOTHING, "", lineage)))
+    def retire(self, cause: str, successor: Lineage) -> None:
+        """Stop serving, and have the member restarted without its data, so that it joins the cluster's successor."""
+        if self.record.order is not None:
+            return
+        logger.warning("{} sets its data aside, and joins again: {}", self._settings.name, cause)
+        if not self._actor.is_held:  # or its callers are refused already, and try again
+            self._actor.set_yield_reason(cause)
+        self._update(self.record._replace(order=Order(self._actor.incarnation, Source.NOTHING, "", successor)))
+
+    async def start_from(self, backup: bytes, source: Source, lineage: Lineage) -> None:
+        """Have the member restarted from a backup, unless it has found a leader meanwhile; or raise `OSError`."""
+        await self._acquire()
+        try:
+            if not self.is_busy:
+                await self._directory.receive_backup(0, backup)
+            if not (self.is_busy or self._actor.hears_leader):
+                self._found(source, lineage)
+        finally:
+            self._lock.release()
 
     # The command's requests
 
     async def manage(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Answer a request with this replica's `Description`, or with {"refused": why}."""
-        if not self._settings.replicas:
+        if not (self._settings.replicas or self._settings.bucket):
             return {"refused": "it has no `replicas` setting, so stop it, and run the command on its data directory"}
         try:
             refusal = await self._handle(request)
@@ -199,7 +247,13 @@ class Renewal:
         if kind == PLEDGE:
             self._update(record._replace(pledge=pledge, failure=""))
         elif kind == UPLOAD:
-            await self._directory.receive_backup(request["offset"], request["chunk"])
+            await self._acquire()
+            try:
+                if self.is_busy:
+                    return CHANGED
+                await self._directory.receive_backup(request["offset"], request["chunk"])
+            finally:
+                self._lock.release()
         elif kind == FOUND and record.failure:
             return ""
         elif kind == FOUND:
@@ -227,8 +281,9 @@ class Renewal:
             incarnation=actor.incarnation,
             service="" if self._discovery is None else self._discovery.name,
             neighbours=[] if self._discovery is None else self._discovery.neighbours,
-            seats=self._settings.replicas,
-            clusters=(actor.cluster or configuration.cluster, self.record.met),
+            seats=self._settings.seats,
+            clusters=(actor.cluster or configuration.cluster, configuration.root, self.record.met),
+            bucket=self.holding(),
             lineage=self.lineage,
             pledge=self.record.pledge,
             log=(actor.log.last_term, status.last_index),
@@ -236,7 +291,8 @@ class Renewal:
             silent_ms=-1 if staleness_ms is None else staleness_ms,
             is_live=actor.hears_leader,
             is_automatic=self._settings.may_bootstrap,
-            is_busy=self.record.order is not None or self._is_stopping(),
+            is_busy=self.is_busy,
+            is_witness=not actor.has_state,
             secret_problem=self._parts.why_not_bootstrap(),
             failure=self.record.failure,
         )
@@ -248,8 +304,7 @@ class Renewal:
 
     async def _store(self) -> None:
         """Return once the file has the record as it is now; or raise `OSError`."""
-        while not await self._loop.acquire(self._lock, LOCK_S):
-            pass
+        await self._acquire()
         try:
             record = self.record
             if record != self._stored:
@@ -257,3 +312,7 @@ class Renewal:
                 self._stored = record
         finally:
             self._lock.release()
+
+    async def _acquire(self) -> None:
+        while not await self._loop.acquire(self._lock, LOCK_S):
+            pass

@@ -102,6 +102,39 @@ class Seats:
         others = [heard for heard in recent if heard.header.sender not in configuration.members]
         return any(not heard.report.standing & (Standing.STOPPING | Standing.UNLISTED) for heard in others)
 
+    # For the last stop of a cluster with a bucket
+
+    @property
+    def has_staying_majority(self) -> bool:
+        """Whether this member leads, and a majority of the voters is there and is not stopping."""
+        voters = self._actor.configuration.voters
+        staying = [id for id in voters if self._is_staying(id) and not self._is_stopping(id)]
+        return self._actor.leader == self._settings.name and self._is_majority(staying)
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether this member leads, and graceful stops are about to end the majority."""
+        is_any_stopping = any(map(self._is_stopping, self._actor.configuration.voters))
+        return self._actor.leader == self._settings.name and is_any_stopping and not self.has_staying_majority
+
+    @property
+    def are_all_stopping(self) -> bool:
+        return all(map(self._is_stopping, self._actor.configuration.members))
+
+    @property
+    def is_draining(self) -> bool:
+        """Whether a member that is stopping still has calls to serve."""
+        name = self._settings.name
+        present = [id for id in self._actor.configuration.members if id == name or self._is_reachable(id)]
+        return any(self._intent(id) in (Intent.DRAINING, None) for id in present)
+
+    @property
+    def has_successor(self) -> bool:
+        """Whether a replica that stays could get a seat, or the only one."""
+        configuration = self._actor.configuration
+        has_learner = self.expects_joiner or any(map(self._is_eligible, configuration.learners))
+        return bool(self._settings.replicas) and (has_learner or bool(self._heir()))
+
     def candidates(self) -> list[str]:
         """Return the learners that ask for a seat, best first.
 

@@ -1,0 +1,282 @@
+"""One member's part in its cluster's bucket: whether it may serve, when it may stop, and what it tells the others."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+from functools import partial
+from typing import Any
+
+from quorate.actors.log import logger
+from quorate.raft.quorum import majority
+from quorate.runtime.advice import AWAITS_BUCKET, BEHIND, DAMAGED_HEAD, DISPLACED, NOT_IN_BUCKET, STRANGER
+from quorate.runtime.membership.attendance import POLL_S, RECONNECT_S
+from quorate.runtime.membership.census import Census, Heard
+from quorate.runtime.membership.discovery import Discovery
+from quorate.runtime.membership.origin import Parts
+from quorate.runtime.membership.renewal import Holding, Renewal
+from quorate.runtime.membership.seats import Intent, Seats
+from quorate.runtime.ports import Ports
+from quorate.transport_zmq.wire.reports import BucketNews, Standing
+
+from .archive import Archive
+from .backups import Backups
+from .continuation import Continuation
+from .custody import Custody
+from .head import DamagedHead, Relation
+from .port import BucketError, BucketUnreachable
+from .tracker import RELOG_S, Tracker
+
+NOTICE_TIMEOUTS = 1  # for which a problem must last before it is logged
+LAPSE_TIMEOUTS = 10  # without a leader, after which a member is no longer cleared
+
+_UNCHECKED = BucketError("it has not been tried yet")
+
+
+class Keeper:
+    """Creates and connects this package's parts for one member. Create it before the node's first batch.
+
+    Attributes:
+        tasks: the coroutine functions to run on the member's loop until the member stops.
+    """
+
+    def __init__(
+        self, parts: Parts, ports: Ports, census: Census, discovery: Discovery | None, renewal: Renewal, seats: Seats
+    ) -> None:
+        bucket = parts.bucket
+        assert bucket is not None
+        self._settings = parts.settings
+        self._name = parts.settings.name
+        self._loop = parts.loop
+        self._actor = parts.actor
+        self._forwarding = parts.forwarding
+        self._ports = ports
+        self._census = census
+        self._seats = seats
+        self._timeout_s = parts.settings.election_timeout_ms / 1000
+        self._fingerprint = int.from_bytes(hashlib.sha256(f"{bucket.endpoint} {bucket.url}".encode()).digest()[:8])
+        self._archive = archive = Archive(bucket)
+        self._tracker = tracker = Tracker(parts, archive, renewal)
+        self._backups = Backups(parts, ports, archive, tracker)
+        self._custody = Custody(parts, ports, tracker, self._backups, seats)
+        self._continuation = Continuation(parts, ports, archive, tracker, census, discovery, renewal, seats)
+        self._fault: BucketError | None = _UNCHECKED  # why this member's own check has not passed
+        self._is_in_use = False  # whether its cluster is known to hold this very bucket
+        self._backup_ms = 0  # the time of the newest backup, according to a leader
+        self._led_s = self._loop.now_s()  # when it last had a leader
+        self._logged = ("", 0.0)  # the kind of the last problem, and when to log it
+        self._actor.set_cleared(False)
+        self.tasks = [
+            partial(tracker.repeat, self._check),
+            partial(tracker.repeat, self._backups.step),
+            partial(tracker.repeat, self._custody.step, lambda: self._custody.is_ending),
+            partial(tracker.repeat, self._continuation.step),
+            partial(tracker.repeat, self._attend),
+        ]
+
+    # What the member shows
+
+    @property
+    def problem(self) -> str:
+        """Why the member is not ready, as far as the bucket goes; or ""."""
+        actor = self._actor
+        tracker = self._tracker
+        url = self._settings.bucket
+        if tracker.is_displaced:
+            return DISPLACED.format(url=url)
+        if actor.is_held and self._custody.is_behind:
+            return BEHIND.format(url=url)
+        if isinstance(tracker.error, DamagedHead) and not self._is_in_use:
+            return DAMAGED_HEAD.format(url=url, error=tracker.error)
+        if tracker.relation is Relation.STRANGER and not self._is_in_use:
+            return STRANGER.format(url=url)
+        is_needed = actor.is_held and (actor.leader in (None, self._name) or not actor.hears_leader)
+        error = self._fault or (tracker.error if is_needed else None)
+        if error is _UNCHECKED:
+            return f"it is checking {url}"
+        if isinstance(error, BucketUnreachable) and (actor.is_held or not self._is_in_use):
+            return f"{AWAITS_BUCKET}{url} does not answer: {error}"
+        if error is not None and not isinstance(error, BucketUnreachable):
+            return f"it cannot use {url}: {error}"
+        if actor.configuration.stop_index and tracker.relation is Relation.SUCCESSOR:
+            return NOT_IN_BUCKET.format(url=url)
+        if not (actor.is_held and actor.hears_leader):
+            return self._continuation.problem
+        cause = self._custody.why_waiting() if actor.leader == self._name else ""
+        return f"{AWAITS_BUCKET}the cluster serves from {url} once it has {cause or 'the answer of its leader'}"
+
+    @property
+    def is_continuing(self) -> bool:
+        """Whether the cluster needs no majority of its voters, since its complete backup will do."""
+        head = self._tracker.head
+        return head is not None and head.is_complete and bool(self._continuation.problem)
+
+    def holding(self) -> Holding:
+        """Return what a command has to know of the bucket."""
+        tracker = self._tracker
+        head = tracker.head
+        error = self._fault or tracker.error
+        problem = "" if error is None and tracker.has_read else str(error or _UNCHECKED)
+        ids = () if head is None else tuple(filter(None, (head.charter, head.cluster, head.root, head.heir)))
+        return Holding(str(self._settings.bucket), ids, problem)
+
+    def facts(self) -> dict[str, Any]:
+        """Return the bucket's part of the member's status."""
+        news = self.news()
+        error = self._tracker.error
+        leader = self._leaders_answer()
+        problem = self.problem or str(error or "")
+        if leader is not None and Standing.KEEPS_BUCKET not in leader.report.standing:
+            problem = problem or f"no backups are taken while {leader.header.sender} leads, which has no bucket"
+        age_s = max(0, self._ports.wall.wall_ms() - news.backup_ms) / 1000 if news.backup_ms else None
+        return {
+            "url": self._settings.bucket,
+            "backup_age_s": age_s,
+            "unsaved_s": news.unsaved_ms / 1000,
+            "problem": problem or None,
+        }
+
+    # Reports
+
+    def news(self) -> BucketNews:
+        head = self._tracker.head
+        is_own = head is not None and self._tracker.relation is not Relation.STRANGER
+        own_ms = head.backup.taken_ms if is_own and head is not None and head.backup is not None else 0
+        is_following = self._actor.leader not in (None, self._name) and self._backup_ms
+        unsaved_s = max(0.0, self._loop.now_s() - self._backups.unsaved_since_s)
+        return BucketNews(
+            self._fingerprint if self._is_in_use else 0,
+            self._backup_ms if is_following else own_ms or self._backup_ms,
+            int(1000 * unsaved_s),
+        )
+
+    def standing(self) -> Standing:
+        standing = Standing.KEEPS_BUCKET if self._actor.is_cleared else Standing.KEEPS_BUCKET | Standing.UNCLEARED
+        return standing | Standing.MAY_LEAVE if self._lets_leave else standing
+
+    def hear(self, answer: Heard) -> None:
+        """Learn from the answer of a member of this one's cluster."""
+        actor = self._actor
+        report = answer.report
+        if report.details is None and Standing.READS_DETAILS in report.standing:
+            return  # the flags that matter here have been left out
+        is_leader = answer.header.sender == actor.leader
+        has_bucket = Standing.KEEPS_BUCKET in report.standing
+        # A leader without a bucket serves in any case.
+        vouches = Standing.UNCLEARED not in report.standing if has_bucket else is_leader
+        if (
+            vouches
+            and actor.hears_leader
+            and not actor.is_cleared
+            and self._tracker.relation is not Relation.SUPERSEDED
+        ):
+            actor.set_cleared(True)
+        news = BucketNews() if report.details is None else report.details.bucket
+        self._is_in_use |= news.fingerprint == self._fingerprint
+        if is_leader and news.fingerprint in (0, self._fingerprint):
+            self._backup_ms = news.backup_ms or self._backup_ms
+            unsaved_s = self._loop.now_s() - news.unsaved_ms / 1000 if news.unsaved_ms else math.inf
+            self._backups.unsaved_since_s = unsaved_s if has_bucket else min(self._backups.unsaved_since_s, answer.at_s)
+
+    def note_takeover(self, cleared: int) -> None:
+        """Carry on from another process of this host, in which this cluster was cleared."""
+        if cleared and cleared == self._actor.cluster:
+            self._actor.set_cleared(True)
+            self._is_in_use = True
+            if self._fault is _UNCHECKED:
+                self._fault = BucketUnreachable(str(_UNCHECKED))  # so that the host stays ready meanwhile
+
+    def _leaders_answer(self) -> Heard | None:
+        answer = self._census.answers.get(self._actor.leader or "")
+        return answer if answer is not None and answer.header.cluster == self._actor.cluster else None
+
+    # Tasks
+
+    async def _check(self) -> None:
+        """Try this member's own credentials, and read the head once it has a cluster to compare that with."""
+        tracker = self._tracker
+        if self._fault is not None:
+            try:
+                await tracker.read()
+                await self._archive.check(self._ports.random_bits(64))
+            except BucketError as error:
+                self._fault = error
+                raise
+            self._fault = None
+        is_unsure = tracker.relation not in (Relation.HOLDER, Relation.HEIR) and not self._is_in_use
+        is_due = tracker.relation is None or (tracker.relation is Relation.STRANGER and tracker.is_stale(-math.inf))
+        if is_unsure and is_due and tracker.claimant is not None and self._actor.leader not in (None, self._name):
+            await tracker.read()
+
+    async def _attend(self) -> None:
+        actor = self._actor
+        self._is_in_use |= self._tracker.relation in (Relation.HOLDER, Relation.HEIR)
+        now_s = self._loop.now_s()
+        if actor.is_cleared and now_s > self._led_s + LAPSE_TIMEOUTS * self._timeout_s:
+            actor.set_cleared(False)  # an operator may have given the cluster up meanwhile
+        if actor.hears_leader:
+            self._led_s = now_s
+        if not actor.is_cleared and actor.hears_leader and actor.leader is not None:
+            for member in actor.configuration.members if actor.leader == self._name else [actor.leader]:
+                if member != self._name:
+                    self._census.ask(member)
+        self._log(self._continuation.problem if self._fault is not None else self.problem)
+
+    def _log(self, problem: str) -> None:
+        """Log a problem that lasts. Its text may change with the age of the backup."""
+        kind = "".join(letter for letter in problem if not letter.isdigit())
+        now_s = self._loop.now_s()
+        if kind != self._logged[0]:
+            self._logged = kind, now_s + NOTICE_TIMEOUTS * self._timeout_s
+        elif problem and now_s >= self._logged[1] and not self._seats.is_stopping:
+            self._logged = kind, now_s + RELOG_S
+            logger.warning("{} is not ready: {}", self._name, problem)
+
+    # Stopping
+
+    @property
+    def _lets_leave(self) -> bool:
+        """Whether this member leads, and no voter that has announced its stop has to wait for the cluster's."""
+        return self._actor.leader == self._name and self._actor.is_current and not self._custody.is_ending
+
+    async def await_last_stop(self) -> None:
+        """If this voter's stop ends the majority, wait until the complete backup is in the bucket."""
+        actor = self._actor
+        settings = self._settings
+        began_s = reached_s = led_s = self._loop.now_s()
+        while self._seats.intent is Intent.LEAVING and self._has_vote and not self._may_leave(began_s):
+            now_s = self._loop.now_s()
+            voters = actor.configuration.voters
+            if sum(map(self._forwarding.is_connected, voters)) >= majority(len(voters)):
+                reached_s = now_s
+            if actor.hears_leader:
+                led_s = now_s
+            if now_s > min(reached_s + RECONNECT_S, led_s + settings.handover_timeout_s):
+                return
+            if now_s > began_s + settings.departure_timeout_s - settings.handover_timeout_s:
+                self._warn_of_incomplete(str(self._tracker.error or "time has run out; see the log of the leader"))
+                return
+            if actor.leader not in (None, self._name):
+                self._census.ask(actor.leader)
+            await self._loop.sleep(POLL_S)
+        if actor.leader == self._name and self._seats.is_ending:
+            if cause := self._custody.why_no_last_stop():
+                self._warn_of_incomplete(cause)
+            await self._loop.sleep(2 * POLL_S)  # for the other voters to ask once more
+
+    @property
+    def _has_vote(self) -> bool:
+        actor = self._actor
+        return actor.configuration.votes(self._name) and not actor.is_removed and not actor.actor_stopped.is_set()
+
+    def _may_leave(self, since_s: float) -> bool:
+        answer = self._leaders_answer()
+        if answer is None or answer.at_s <= since_s:
+            return self._lets_leave
+        standing = answer.report.standing
+        if answer.report.details is None:
+            return Standing.READS_DETAILS not in standing
+        return Standing.MAY_LEAVE in standing or Standing.KEEPS_BUCKET not in standing
+
+    def _warn_of_incomplete(self, cause: str) -> None:
+        logger.error("{} stops without a complete backup in {}: {}", self._name, self._settings.bucket, cause)

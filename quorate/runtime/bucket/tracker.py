@@ -1,0 +1,134 @@
+"""What one member has last seen of the head, and what has gone wrong with its requests."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable
+
+from quorate.actors.log import logger
+from quorate.raft.features import STOP_LEVEL
+from quorate.runtime.membership.origin import Parts
+from quorate.runtime.membership.renewal import Renewal
+
+from .archive import Archive
+from .head import Claimant, Head, Relation, relation
+from .port import BucketError
+
+# In election timeouts:
+MIN_PAUSE_TIMEOUTS = 1 / 8
+MAX_PAUSE_TIMEOUTS = 10
+POLL_TIMEOUTS = 1 / 8  # between two steps of a task, most of which make no request
+
+RELOG_S = 600
+
+
+class Tracker:
+    """All of a member's requests for the head go through here. It retires the member if that has been superseded.
+
+    Attributes:
+        head: as last read or written; None if the prefix is unused, or unless `has_read`.
+        relation: that of the member's cluster to that head; None if the member had no cluster then.
+        is_displaced: whether a restore has taken the head while the member was cleared.
+    """
+
+    def __init__(self, parts: Parts, archive: Archive, renewal: Renewal) -> None:
+        self.head: Head | None = None
+        self.relation: Relation | None = None
+        self.is_displaced = False
+        self._settings = parts.settings
+        self._loop = parts.loop
+        self._actor = parts.actor
+        self._archive = archive
+        self._renewal = renewal
+        self._timeout_s = parts.settings.election_timeout_ms / 1000
+        self._read_s = -math.inf
+        self._errors: dict[object, BucketError] = {}  # by the step that keeps failing
+        self._logged_s: dict[str, float] = {}
+
+    @property
+    def has_read(self) -> bool:
+        return self._read_s > -math.inf
+
+    @property
+    def error(self) -> BucketError | None:
+        return next(iter(self._errors.values()), None)
+
+    @property
+    def claimant(self) -> Claimant | None:
+        """The member's cluster; None until it knows a committed id."""
+        actor = self._actor
+        if not actor.cluster or actor.configuration.cluster != actor.cluster:
+            return None
+        return Claimant(actor.cluster, actor.root, self._renewal.lineage, actor.log.last_index)
+
+    def is_stale(self, waiting_since_s: float) -> bool:
+        """Whether to read the head again, for one who waits for it to change."""
+        return self._read_s < waiting_since_s or self._loop.now_s() >= self._read_s + self.pause_s(waiting_since_s)
+
+    def pause_s(self, since_s: float) -> float:
+        """Return a pause between two requests that grows with the wait, which may last for days."""
+        timeouts = (self._loop.now_s() - since_s) / 10 / self._timeout_s
+        return self._timeout_s * min(max(MIN_PAUSE_TIMEOUTS, timeouts), MAX_PAUSE_TIMEOUTS)
+
+    async def read(self) -> Head | None:
+        return await self.change(lambda head: None)
+
+    async def change(self, change: Callable[[Head | None], Head | None]) -> Head | None:
+        """Like `Archive.change_head`."""
+        claimant = self.claimant  # before the request: an older head might not know its cluster yet
+        began_s = self._loop.now_s()
+        head = await self._archive.change_head(change)
+        found = claimant and relation(head, claimant)
+        if began_s >= self._read_s or _serial(head) > _serial(self.head):  # two tasks' requests may overlap
+            self.head = head
+            self.relation = found
+        self._read_s = max(self._read_s, began_s)
+        if head is not None and claimant is not None and found is Relation.SUPERSEDED:
+            self._give_way(head, claimant)
+        return head
+
+    def _give_way(self, head: Head, claimant: Claimant) -> None:
+        """A cluster that was serving keeps its data, since the restore that has displaced it may be a mistake."""
+        actor = self._actor
+        may_stop = actor.configuration.feature_level >= STOP_LEVEL
+        self.is_displaced |= actor.is_cleared and may_stop and claimant.root != head.root
+        actor.set_cleared(False)
+        if head.is_complete or not self.is_displaced:
+            self._renewal.retire(
+                f"another cluster has taken the place of its own in {self._settings.bucket}", head.lineage
+            )
+
+    async def repeat(self, step: Callable[[], Awaitable[object]], is_urgent: Callable[[], bool] = bool) -> None:
+        """Take a step again and again until the node stops: after an error with growing pauses, unless it is urgent."""
+        failing_s = math.inf
+        retry_s = 0.0
+        while not self._actor.actor_stopped.is_set():
+            if self._loop.now_s() >= retry_s or is_urgent():
+                try:
+                    await step()
+                except BucketError as error:
+                    failing_s = min(failing_s, self._loop.now_s())
+                    retry_s = self._loop.now_s() + self.pause_s(failing_s)
+                    self._note(step, error)
+                else:
+                    failing_s = math.inf
+                    self._errors.pop(step, None)
+            await self._loop.sleep(self.poll_s)
+
+    @property
+    def poll_s(self) -> float:
+        """A held member polls faster, since a start is waiting for it."""
+        is_waiting = self._actor.is_held or not self._actor.hears_leader
+        return self._timeout_s * POLL_TIMEOUTS * (1 / 8 if is_waiting else 1)
+
+    def _note(self, step: object, error: BucketError) -> None:
+        self._errors[step] = error
+        now_s = self._loop.now_s()
+        self._logged_s = {text: at_s for text, at_s in self._logged_s.items() if now_s < at_s + RELOG_S}
+        if str(error) not in self._logged_s:
+            self._logged_s[str(error)] = now_s
+            logger.error("{} cannot use {}, and will retry: {}", self._settings.name, self._settings.bucket, error)
+
+
+def _serial(head: Head | None) -> int:
+    return 0 if head is None else head.serial
