@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 DISTRIBUTION = "quorate-raft"
 COMMANDS = {
     "backup": "Back up a cluster, or one member, to a file.",
+    "backups": "List the backups in a bucket.",
     "bench": "Measure the speed of a cluster.",
     "boards": "Create and check the configuration files for a cluster of boards.",
     "call": "Call a command or query of a typed machine.",

@@ -80,6 +80,7 @@ ONLINE = """
 """
 OFFLINE = """
 0 verify копия --machine seats_app:Seats
+2 backups копия
 0 restore копия новый --members n1 --machine seats_app:Seats
 0 state новый/n1 --machine seats_app:Seats
 0 backup новый/n1 second --machine seats_app:Seats

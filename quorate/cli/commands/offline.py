@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import signal
@@ -16,7 +17,7 @@ import click
 
 from quorate.actors.lists import parts
 from quorate.actors.machine import import_machine
-from quorate.actors.storage.backup_file import BackupFile, DamagedBackup, FileIsThere
+from quorate.actors.storage.backup_file import STREAM, BackupFile, DamagedBackup, FileIsThere, path_of
 from quorate.actors.storage.real_disk import DirectoryInUse, ReadableDirectory
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
@@ -156,7 +157,20 @@ def exit_on_error(source: Path, target: Path, damaged: int = DAMAGED) -> Iterato
         end(UNUSABLE, f"{place.parent if place.name.endswith(PART) else place}: {error.strerror or error}")
 
 
-def _newer(file: Path, error: NewerFormat) -> str:
+@contextmanager
+def _exit_on_unusable_download(url: str) -> Iterator[None]:
+    """Handle the errors that `exit_on_error` would report under the name "-", as for any stream."""
+    try:
+        yield
+    except DamagedBackup as error:
+        end(DAMAGED, f"{url} is damaged at offset {error.offset}: {error.reason}; `quorate backups` lists others")
+    except NewerFormat as error:
+        end(UNUSABLE, _newer(url, error))
+    except ProgramTooOld as error:
+        end(UNUSABLE, f"{url}: {error}")
+
+
+def _newer(file: Path | str, error: NewerFormat) -> str:
     return str(NewerFormat(str(file), error.version, error.known))
 
 
@@ -216,11 +230,33 @@ def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
         yield told
 
 
-# Backups: `-` for the standard streams, and cleanup on signals.
+# Backups: `-` for the standard streams, URLs for a bucket, and cleanup on signals.
 
 
-def backup_input(name: str) -> Path | BinaryIO:
-    """Return the path of a backup to read, or standard input for "-"."""
+class Download(io.BytesIO):
+    """A backup from a bucket."""
+
+    def __init__(self, url: str, content: bytes) -> None:
+        super().__init__(content)
+        self.url = url
+
+
+@contextmanager
+def backup_input(name: str, target: Path | None = None) -> Iterator[Path | BinaryIO]:
+    """Yield the backup that an argument names; errors are handled as in `exit_on_error`."""
+    if not name.startswith("s3://"):
+        source = _local_input(name)
+        with exit_on_error(path_of(source), target or path_of(source)):
+            yield source
+        return
+    from .bucket_reading import download  # imported lazily: it is slow to load
+
+    downloaded = download(name)
+    with exit_on_error(STREAM, target or STREAM), _exit_on_unusable_download(downloaded.url):
+        yield downloaded
+
+
+def _local_input(name: str) -> Path | BinaryIO:
     if name != "-":
         return Path(name)
     if sys.stdin is None or sys.stdin.isatty():
@@ -275,9 +311,10 @@ def clean_up_on_signals() -> Iterator[None]:
             signal.signal(each, signal.SIG_DFL)
 
 
-def print_backup(backup: BackupFile, as_json: bool, verdict: str = "") -> None:
+def print_backup(backup: BackupFile, as_json: bool, verdict: str = "", url: str = "") -> None:
     """Print the details of a complete backup."""
+    name = url or str(backup.file)
     if as_json:
-        click.echo(json.dumps({"ok": True, **backup.as_object()}))
+        click.echo(json.dumps({"ok": True, **backup.as_object(), "file": name}))
     else:
-        say(f"{backup.file}: {verdict}entry {backup.snapshot.index:,}, {backup.size_bytes:,} bytes")
+        say(f"{name}: {verdict}entry {backup.snapshot.index:,}, {backup.size_bytes:,} bytes")

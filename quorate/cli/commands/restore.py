@@ -12,7 +12,6 @@ from typing import Any, BinaryIO, cast
 
 import click
 
-from quorate.actors.storage.backup_file import path_of
 from quorate.actors.storage.bootstrap import restore, verify_backup
 
 from .asking import given_flags
@@ -23,7 +22,6 @@ from .offline import (
     GAP,
     backup_input,
     clean_up_on_signals,
-    exit_on_error,
     machine_option,
     members_option,
     print_cluster,
@@ -59,6 +57,7 @@ def command(
 
     \b
       quorate restore monday.backup   # waiting replicas, with their variables
+      quorate restore s3://my-bucket/tickets
       quorate restore monday.backup new --members n1,n2,n3
 
     Without DIRECTORY, it verifies FILE and starts the waiting replicas at QUORATE_DISCOVER from it. It asks for
@@ -67,6 +66,8 @@ def command(
     With DIRECTORY, it writes a data directory for each of --members there. DIRECTORY must be empty or not exist, and
     appears only when it is complete. All members are voters; add witnesses and learners once the cluster is running.
     Members of the old cluster must join with empty directories. In Python, use LocalCluster(directory="new").
+
+    FILE may be s3://BUCKET/PREFIX, for the newest backup there, or a URL that quorate backups lists.
 
     If FILE is -, the backup is read from standard input, and buffered in an unnamed file in $TMPDIR.
 
@@ -83,7 +84,7 @@ def command(
       0  the new cluster runs, or DIRECTORY is complete
       1  FILE is damaged or not a backup
       2  usage error, the confirmation was refused, a file cannot be used, or a newer version of Quorate wrote FILE
-      3  nothing was changed: the replicas did not allow it in time
+      3  nothing was changed: the replicas did not allow it in time, or the store of the bucket is unreachable
       4  it did not finish; the message says whether a cluster was started
       5  nothing was changed: the replicas' cluster has a leader
     """
@@ -91,8 +92,7 @@ def command(
         for flag in given_flags("members", "gap"):
             raise click.UsageError(f"{flag} works only with a DIRECTORY")
         require_replicas(", or give a DIRECTORY")
-        source = backup_input(file)
-        with exit_on_error(path_of(source), path_of(source)), ExitStack() as files:
+        with backup_input(file) as source, ExitStack() as files:
             content, cluster = _verified(source, machine, files)
             start_cluster(
                 "RESTORE",
@@ -108,8 +108,7 @@ def command(
         raise click.UsageError("Missing option '--members'. To restore running replicas, give no DIRECTORY.")
     for flag in given_flags(*LIVE_ONLY):
         raise click.UsageError(f"{flag} works only on running replicas, without a DIRECTORY")
-    source = backup_input(file)
-    with exit_on_error(path_of(source), directory), progress("restoring") as told:
+    with backup_input(file, directory) as source, progress("restoring") as told:
         snapshot = restore(source, directory, members, told, machine=machine, gap=gap)
     print_cluster(directory, snapshot, as_json)
 

@@ -179,8 +179,7 @@ def import_(file: str, directory: Path, node: str | None, as_json: bool) -> None
     Exit code 0 when DIRECTORY is complete, 1 when FILE is damaged or not a snapshot, 2 when this member cannot start
     from it, or a file cannot be read or written.
     """
-    source = backup_input(file)
-    with exit_on_error(path_of(source), directory), progress("importing") as told:
+    with backup_input(file, directory) as source, progress("importing") as told:
         check_is_vacant(directory)
         node = directory.resolve().name if node is None else node
         snapshot = import_snapshot(source, directory, node, told)

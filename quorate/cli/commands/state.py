@@ -27,7 +27,7 @@ from quorate.typed.packing import unpacker
 
 from .asking import USAGE, connected, fail, with_client_options
 from .backup import refuse_client_options
-from .offline import backup_input, exit_on_error, machine_option
+from .offline import backup_input, machine_option
 from .saved_state import reloaded, split, store_as_json
 
 Factory = Callable[[], Any]
@@ -47,8 +47,9 @@ class UnreadableState(Exception):
 def command(source: str | None, only: str | None, machine: Factory | None, timeout: float, as_json: bool) -> None:
     """Print the state of a running cluster, or of SOURCE, as one JSON object.
 
-    SOURCE is a backup, a snapshot file, a member's data directory, or - for a backup on standard input. It is only
-    read. A directory shows what that member knows, which may include uncommitted writes.
+    SOURCE is a backup, a snapshot file, a member's data directory, - for a backup on standard input, or an s3:// URL
+    as for quorate verify. It is only read. A directory shows what that member knows, which may include uncommitted
+    writes.
 
     Without SOURCE, an up-to-date member sends a point-in-time copy, as for quorate backup. This needs the admin role.
     To choose the member, give its address in --endpoints, with --no-discover.
@@ -66,7 +67,7 @@ def command(source: str | None, only: str | None, machine: Factory | None, timeo
       0  printed
       1  SOURCE is damaged
       2  usage error, SOURCE cannot be read, or --machine is needed or does not fit
-      3  no up-to-date member was free in time, or the transfer was interrupted
+      3  no up-to-date member was free in time, the transfer was interrupted, or the store is unreachable
       5  refused; a retry would be refused too
     """
     try:
@@ -75,7 +76,7 @@ def command(source: str | None, only: str | None, machine: Factory | None, timeo
                 state = _from_cluster(client, timeout, only, machine)
         else:
             refuse_client_options("SOURCE")
-            state = _from_source(backup_input(source), only, machine)
+            state = _from_source(source, only, machine)
     except UnreadableState as error:
         fail(error, as_json, USAGE)
     click.echo(json.dumps({"ok": True, **state}, indent=None if as_json else 1))
@@ -88,8 +89,8 @@ def _from_cluster(client: Client, timeout: float, only: str | None, factory: Fac
     return _state(copy, only, factory, lambda: _ask_for_description(client, timeout))
 
 
-def _from_source(file: Path | BinaryIO, only: str | None, factory: Factory | None) -> dict[str, Any]:
-    with exit_on_error(path_of(file), path_of(file)):
+def _from_source(source: str, only: str | None, factory: Factory | None) -> dict[str, Any]:
+    with backup_input(source) as file:
         if isinstance(file, Path) and is_dir(file):
             directory, file = file, io.BytesIO()
             with redirect_stdout(sys.stderr):  # the user's class may print

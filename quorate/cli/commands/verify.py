@@ -7,11 +7,10 @@ from typing import Any
 
 import click
 
-from quorate.actors.storage.backup_file import path_of
 from quorate.actors.storage.bootstrap import verify_backup
 from quorate.cli.options import JSON
 
-from .offline import FILE_OR_DASH, backup_input, exit_on_error, machine_option, print_backup
+from .offline import FILE_OR_DASH, Download, backup_input, machine_option, print_backup
 
 
 @click.command("verify", short_help="Check a backup without restoring it.")
@@ -24,9 +23,12 @@ def command(file: str, machine: Callable[[], Any] | None, as_json: bool) -> None
     \b
       quorate verify monday.backup
       gunzip < monday.backup.gz | quorate verify -
+      quorate verify s3://my-bucket/tickets
 
     This verifies every checksum, and that this version of Quorate supports the backup's format and feature level. A
     key-value store is also loaded, which takes as much memory as running a member.
+
+    FILE may be s3://BUCKET/PREFIX, for the newest backup there, or a URL that quorate backups lists.
 
     If FILE is -, the backup is read from standard input, and buffered in an unnamed file in $TMPDIR. To check a data
     directory, use quorate wal verify.
@@ -36,8 +38,8 @@ def command(file: str, machine: Callable[[], Any] | None, as_json: bool) -> None
       0  FILE is intact
       1  FILE is damaged, incomplete or not a backup
       2  FILE cannot be read, a newer version of Quorate wrote it, or --machine cannot load it
+      3  the store of the bucket is unreachable
     """
-    source = backup_input(file)
-    with exit_on_error(path_of(source), path_of(source)):
+    with backup_input(file) as source:
         backup = verify_backup(source, machine=machine)
-    print_backup(backup, as_json, "intact, ")
+    print_backup(backup, as_json, "intact, ", source.url if isinstance(source, Download) else "")
