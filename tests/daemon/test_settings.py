@@ -28,6 +28,8 @@ VALUES = {
     "discover": ("web:1", "web.example:2", "[::1]:3"),
     "former-discover": ("old:1", "old.example:2", "[::1]:3"),
     "replicas": ("1", "3", "5"),
+    "bucket": ("s3://a", "s3://b/tickets", "s3://c/team/tickets"),
+    "bucket-accept-loss": ("true", "yes", "1"),
     "witnesses": ("a", "a,b", "c"),
     "witness": ("true", "yes", "1"),
     "join": ("true", "false", "1"),

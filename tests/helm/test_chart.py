@@ -100,7 +100,8 @@ def test_schema_knows_every_setting_that_the_chart_does_not_set():
     schema = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
     # The chart's controller manages the membership.
     of_membership = {"discover", "former-discover", "replicas", "remove-absent-after-ms"}
-    others = PER_MEMBER | OF_ENCRYPTION | of_membership
+    of_bucket = {"bucket", "bucket-accept-loss"}  # the chart bootstraps by itself, and has its own backups
+    others = PER_MEMBER | OF_ENCRYPTION | of_membership | of_bucket
     assert {*schema["properties"]["settings"]["propertyNames"]["enum"]} == BY_NAME.keys() - others
 
 
