@@ -34,7 +34,7 @@ class Copy(NamedTuple):
 
     root: int
     taken_ms: int
-    index: int
+    index: int  # type: ignore[assignment]  # hides a tuple's method
     size_bytes: int
 
     @property
