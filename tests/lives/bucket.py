@@ -29,6 +29,7 @@ from .bucket_platform import (
     BucketPlatform,
     steps_of,
 )
+from .commands import INIT
 from .operators import Operator
 from .strikes import Strikes
 from .succession import URL
@@ -55,8 +56,10 @@ class Bucket(BucketPlatform):
     @classmethod
     def prepare(cls, plan, rng):
         super().prepare(plan, rng)
-        cls.set_timeout(plan, rng.pick((1000, 2000, 2000, 4000)))
-        plan.machine = rng.pick((None, None, None, First))
+        plan.drawn[cls] = lasts_minutes = rng.happens(0.12)
+        if lasts_minutes:
+            cls.set_timeout(plan, 5000)  # with which they cost little
+        plan.machine = rng.pick((None, None, None, None, First))
         plan.max_workers = rng.pick((1, 1, 1, 1, 2))
         plan.storage = rng.pick(("model",) * 11 + ("real",))
         plan.config |= {"snapshot_entries": rng.pick((8, 20, 10_000)), "snapshot_tail_entries": 2}
@@ -72,24 +75,32 @@ class Bucket(BucketPlatform):
         self._undisturbed_s = 0.0  # since when nothing has kept the cluster from taking a backup
         self.settings["bucket_accept_loss"] = chance.happens(0.25)
         self.store.latency_us = chance.pick((2_000, 20_000, 20_000, 200_000))
-        self.store.fault_share = chance.pick((0, 0, 0.03, 0.1))
         self.store.choose = lambda request: self._fates.pop(self.purpose_of(request), None)
         if chance.happens(0.15):
             self.use_peers()
-        self.dns.missing = min(self.dns.missing, chance.pick((0, 0.5)))
+        if chance.happens(0.7):  # what makes a run long is left mostly to the workload `replicas`
+            self.dns.missing = self.dns.lag_s = 0
+        self.commands.settle_timeouts = 0.5
+        self._operator.losses = (0,) * 9 + (0.1,)
 
     @property
     def rng(self):
         return self.service.step_rng
 
     def start(self):
-        is_added = self.rng.happens(0.12) and bool(self._rollouts)
+        is_added = self.rng.happens(0.06) and bool(self._rollouts)
+        fault_share = self.rng.pick((0, 0, 0, 0.03, 0.1))
         settings = self.settings
         if is_added:
             self.settings = {"stop_timeout_ms": settings["stop_timeout_ms"]}
         self._tick()
         self._create_empty(self.seats)
+        if self.rng.happens(0.05):
+            self.store.fault_share = fault_share
+        elif not (is_added and self.peers):
+            self.command(INIT)
         self._settle()
+        self.store.fault_share = fault_share
         if is_added:
             self.settings = settings
             self.rng.pick(self._rollouts)()
@@ -108,9 +119,9 @@ class Bucket(BucketPlatform):
     # The step loop
 
     def steps(self):
-        takes = (
-            (self._recreate,) * 10 + (self._restart_all,) * 2 + (self._suffer_outage, self._disturb_upload, self._stay)
-        )
+        if self.service.plan.drawn[Bucket]:
+            return [Step("membership", take) for take in (self._suffer_outage, self._disturb_upload, self._stay)]
+        takes = (self._recreate,) * 12 + (self._restart_all,) * 3
         if not self.peers:
             takes += (self._run_beside_hidden,)
         if self.service.plan.machine is First:

@@ -53,11 +53,13 @@ class Commands:
 
     Attributes:
         peers: the replicas' addresses, if they have no DNS name.
+        settle_timeouts: see `Founding`.
     """
 
     def __init__(self, service, site_at):
         self.started = []
         self.peers = ()
+        self.settle_timeouts = SETTLE_TIMEOUTS
         self._service = service
         self._site_at = site_at
 
@@ -70,7 +72,7 @@ class Commands:
         name = f"`quorate {words}` ({len(self.started) + 1})"
         command = Command(self._service, self._site_at, rng, name, words, dns, mishaps or Mishaps())
         self.started.append(command)
-        command.start(backup, self.peers)
+        command.start(backup, self.peers, self.settle_timeouts)
         return command
 
 
@@ -103,11 +105,11 @@ class Command:
     def __repr__(self):
         return self._name
 
-    def start(self, backup, peers):
-        self._stop = self._loop.spawn(partial(self._run, backup, peers))
+    def start(self, backup, peers, settle_timeouts):
+        self._stop = self._loop.spawn(partial(self._run, backup, peers, settle_timeouts))
         self._service.callback(self._stop)
 
-    async def _run(self, backup, peers):
+    async def _run(self, backup, peers, settle_timeouts):
         service = self._service
         await self._loop.sleep(self._mishaps.delay_s)
         service.log(f"{self} starts for {self.dns.name}, with {self._mishaps}")
@@ -119,7 +121,7 @@ class Command:
             peers=peers,
             random_bits=lambda bits: self._rng.between(0, (1 << bits) - 1),
             timeout_s=COMMAND_TIMEOUTS * service.timeout_s,
-            settle_s=SETTLE_TIMEOUTS * service.timeout_s,
+            settle_s=settle_timeouts * service.timeout_s,
         )
         try:
             plan = await founding.plan(GOALS[self.words])

@@ -27,10 +27,12 @@ class Operator:
 
     Attributes:
         backup: the latest `Backup`, if any.
+        losses: a careless attempt loses one of these shares of its messages.
     """
 
     def __init__(self, platform, rng):
         self.backup = None
+        self.losses = (0, 0, 0.1, 0.3)
         self._platform = platform
         self._service = platform.service
         self._rng = rng
@@ -77,7 +79,7 @@ class Operator:
         for _ in range(times):
             mishaps = Mishaps(
                 delay_s=after_s + rng.pick((0, 0, 0.005, 0.05, 1)) * rng.unit(),
-                loss=rng.pick((0, 0, 0.1, 0.3)),
+                loss=rng.pick(self.losses),
                 last_order=rng.between(1, 2 * len(self._platform.pods) + 2) if rng.happens(0.3) else None,
             )
             self._platform.command(words, self.backup, mishaps)

@@ -134,7 +134,7 @@ class Succession(Accounts):
         what = f"{site.host.id} commits {command!r}"
         root = self._roots[cluster]
         if _has_bucket(site):
-            self.check_may_serve(what, cluster, self.sent_s[command])
+            self.check_may_serve(what, cluster, self.sent_s.get(command, self._service.now_s()))
             if self.is_complete and self.head["root"] == root:
                 raise InvariantError("M27", f"{what}, while the bucket says that its backup is complete")
         self._check_has_all(what, cluster)

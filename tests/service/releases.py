@@ -10,6 +10,8 @@ from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.application import Application
 from quorate.transport_sim.world.machine import Machine, Query, RecordingStore, SnapshotMachine
 
+TYPED_PADDING = 5  # before a snapshot has its machine's name, a lower first byte makes it the store's
+
 
 class Releases(Application):
     """Builds the machines of a service. No class can run every release's entries, so the checker's has none.
@@ -30,6 +32,7 @@ class Releases(Application):
     def machine(self, owner: str = "", *, agrees: bool = True, version: int = 1, make: Any = None) -> Machine:
         if owner:
             machine = super().machine(owner, agrees=False, version=1, make=make)
+            machine.min_padding = TYPED_PADDING
             self._record_answers(machine)
             _accept_encoded_queries(machine)
         else:

@@ -342,9 +342,11 @@ class SnapshotMachine(Machine):
     Attributes:
         trouble: a fault injection hook that receives each snapshot's content. The hook either returns the content or
             makes the snapshot fail, immediately or partway through reading.
+        min_padding: the padding's least length, which is also the snapshot's first byte.
     """
 
     trouble: Callable[[Sequence[bytes]], Iterable[bytes]] | None = None
+    min_padding = 0
     _read_late: Iterator[bytes] | None = None  # a snapshot that is read only after the next command
     _was = b""  # the expected digest of `_read_late`
 
@@ -429,7 +431,7 @@ class SnapshotMachine(Machine):
         return chain(self._head(), chunks)
 
     def _head(self) -> list[bytes]:
-        padding = ord(self._owner[-1]) % 3 if self._owner and self.inner is None else 0
+        padding = ord(self._owner[-1]) % 3 if self._owner and self.inner is None else self.min_padding
         head = [bytes([padding] * (1 + padding)), *command_list(self.commands)]
         return head if self.inner is None else head + self._moments_as_bytes()
 
