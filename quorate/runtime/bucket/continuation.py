@@ -65,6 +65,7 @@ class Continuation:
         self._random_bits = ports.random_bits
         self._id = 1 + ports.random_bits(63)  # under which it would be the heir
         self._calm_s = self._loop.now_s()  # when it last knew of a leader
+        self._led_s = self._calm_s  # when it last had one itself
         self._asked_s = -math.inf
         self._seen = (0, 0.0)  # the head's serial number, and since when it has had that
         self._heirs: set[int] = set()  # those that it has waited for
@@ -96,9 +97,13 @@ class Continuation:
             self._transport.introduce(self._peers)
             for peer in self._peers:
                 self._census.ask(peer)
+        if self._actor.hears_leader:
+            self._led_s = now_s
         if self._has_leader:
             self._calm_s = now_s
             self._heirs.clear()
+            if self._may_be_superseded and self._tracker.is_stale(self._led_s):
+                await self._tracker.read()
             return
         is_election = self._tracker.has_read and now_s < self._calm_s + self._timeout_s and self._actor.cluster
         if not is_election and self._tracker.is_stale(self._calm_s):
@@ -131,6 +136,14 @@ class Continuation:
     @property
     def _has_leader(self) -> bool:
         return self._actor.hears_leader or any(each.report.is_live for each in self._others)
+
+    @property
+    def _may_be_superseded(self) -> bool:
+        """Whether this member's cluster has no leader, while another one has."""
+        own = self._actor.cluster
+        if not own or self._actor.hears_leader:
+            return False
+        return any(each.report.is_live and each.header.cluster != own for each in self._others)
 
     @property
     def _clusters(self) -> list[Configuration]:

@@ -25,7 +25,7 @@ from .continuation import Continuation
 from .custody import Custody
 from .head import DamagedHead, Relation
 from .port import BucketError, BucketUnreachable
-from .tracker import RELOG_S, Tracker
+from .tracker import POLL_TIMEOUTS, RELOG_S, Tracker
 
 NOTICE_TIMEOUTS = 1  # for which a problem must last before it is logged
 LAPSE_TIMEOUTS = 10  # without a leader, after which a member is no longer cleared
@@ -64,6 +64,7 @@ class Keeper:
         self._is_in_use = False  # whether its cluster is known to hold this very bucket
         self._backup_ms = 0  # the time of the newest backup, according to a leader
         self._led_s = self._loop.now_s()  # when it last had a leader
+        self._attended_s = -math.inf
         self._logged = ("", 0.0)  # the kind of the last problem, and when to log it
         self._actor.set_cleared(False)
         self.tasks = [
@@ -216,6 +217,9 @@ class Keeper:
             actor.set_cleared(False)  # an operator may have given the cluster up meanwhile
         if actor.hears_leader:
             self._led_s = now_s
+        if now_s < self._attended_s + POLL_TIMEOUTS * self._timeout_s:
+            return  # a wait for the bucket may last for hours
+        self._attended_s = now_s
         if not actor.is_cleared and actor.hears_leader and actor.leader is not None:
             for member in actor.configuration.members if actor.leader == self._name else [actor.leader]:
                 if member != self._name:

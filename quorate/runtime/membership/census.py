@@ -18,6 +18,8 @@ QUESTIONS_PER_TIMEOUT = 4  # to each member of another cluster, for as long as i
 MAX_OPEN_QUESTIONS = 32 * MAX_PEERS
 READER_TIMEOUTS = 5  # for which a member counts as one that reads details; it may be rolled back
 
+_UNKNOWN = Configuration.unknown()
+
 
 class Heard(NamedTuple):
     """A report, and its time. An answer carries the time of its question, so it is never older than it seems."""
@@ -28,7 +30,7 @@ class Heard(NamedTuple):
 
     @property
     def configuration(self) -> Configuration:
-        return self.report.configuration or Configuration.unknown()
+        return self.report.configuration or _UNKNOWN
 
 
 class Census:
