@@ -76,7 +76,7 @@ INCOMPLETE = _AWAITS_COMMAND + (
 )
 NO_BACKUP = _AWAITS_COMMAND + (
     "it finds no cluster, and that of {url} has left no backup. If that cluster runs elsewhere or can return with its "
-    "disks, use that. To give it up, run `quorate init --start-over`"
+    "disks, use that. Otherwise run `quorate restore FILE` with a backup, or `quorate init --start-over`"
 )
 STRANGER = "{url} belongs to another cluster; correct QUORATE_BUCKET, or give this cluster an unused prefix"
 DAMAGED_HEAD = (

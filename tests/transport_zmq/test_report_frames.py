@@ -4,13 +4,13 @@ import pytest
 
 from quorate.raft.membership import Configuration
 from quorate.transport_zmq.refusal import MALFORMED, Refusal
-from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, Details, Report, Standing, report_in
+from quorate.transport_zmq.wire.reports import REPORT, UNKNOWN_AGE_MS, BucketNews, Details, Report, Standing, report_in
 
 pytestmark = pytest.mark.contract("M18", "M19")
 
 CONFIGURATION = Configuration(("n1",), incarnations={"n1": 9}, cluster=7)
 NUMBERS = bytes(17)  # flags, nonce and age
-NO_DETAILS = NUMBERS + bytes(2 + 10)  # and the lengths of the reason and the details, but for the last two
+NO_DETAILS = NUMBERS + bytes(2 + 35)  # and the lengths of the reason and the details, but for the last two
 
 
 @pytest.mark.parametrize(
@@ -29,8 +29,13 @@ NO_DETAILS = NUMBERS + bytes(2 + 10)  # and the lengths of the reason and the de
             CONFIGURATION.encode(),
         ),
         (
-            Report(CONFIGURATION, standing=Standing.READS_DETAILS | Standing.LEAVING, details=Details("web", 3, (4,))),
-            "80 0000000000000000 0000000000000000 0000 00 01 0000000000000003 01 0003 0000000000000004 776562",
+            Report(
+                CONFIGURATION,
+                standing=Standing.READS_DETAILS | Standing.LEAVING | Standing.MAY_LEAVE,
+                details=Details("web", 3, (4,), BucketNews(5, 6, 7)),
+            ),
+            "80 0000000000000000 0000000000000000 0000 00 0101 0000000000000003"
+            " 0000000000000005 0000000000000006 0000000000000007 01 0003 0000000000000004 776562",
             CONFIGURATION.encode(),
         ),
     ],
@@ -43,7 +48,7 @@ def test_format_is_stable(report, head, rest):
 
 
 def test_unknown_flags_are_ignored():
-    assert report_in(memoryview(bytes(20) + b"\x80" + bytes(11))) == Report(None, details=Details())
+    assert report_in(memoryview(bytes(20) + b"\x80" + bytes(36))) == Report(None, details=Details())
 
 
 @pytest.mark.parametrize(

@@ -128,13 +128,15 @@ class Custody:
     async def _claim(self, claimant: Claimant) -> None:
         """Read the head, take it if the cluster may, and clear this member if the cluster has it."""
         may_claim = self._may_claim
+        # A kill right after the claim must not leave less than there was.
+        first = await self._backups.take(is_last=False) if may_claim and self._tracker.head is not None else None
         commit_index, committed = self._actor.committed
 
         def claim(head: Head | None) -> Head | None:
             is_marked = head is not None and head.is_complete and head.cluster == claimant.cluster
             if head is not None and is_marked and not committed.stop_index and head.index < commit_index:
                 return head.resumed(claimant, head.index)  # it has resumed with bucket=off
-            return claimed(head, claimant, 1 + self._random_bits(63)) if may_claim else None
+            return claimed(head, claimant, 1 + self._random_bits(63), first) if may_claim else None
 
         await self._tracker.change(claim)
         if self._holds and self._actor.leader == self._settings.name and not self._actor.is_cleared:

@@ -187,8 +187,8 @@ def relation(head: Head | None, claimant: Claimant) -> Relation:
     return Relation.SUPERSEDED if has_lost_race or lineage.charter in head.replaces else Relation.STRANGER
 
 
-def claimed(head: Head | None, claimant: Claimant, spare_charter: int) -> Head | None:
-    """Return the head with a successor as its holder; None for any other cluster."""
+def claimed(head: Head | None, claimant: Claimant, spare_charter: int, backup: Copy | None = None) -> Head | None:
+    """Return the head with a successor as its holder, and that one's first backup; None for any other cluster."""
     if relation(head, claimant) is not Relation.SUCCESSOR:
         return None
     charter = claimant.lineage.charter or spare_charter
@@ -198,6 +198,7 @@ def claimed(head: Head | None, claimant: Claimant, spare_charter: int) -> Head |
         root=claimant.root,
         charter=charter,
         replaces=claimant.lineage.replaces,
+        backup=backup,
         overruled=tuple(id for id in overruled if id not in (0, charter))[:MAX_FORMER],
         former=() if head is None else ((head.root, head.charter), *head.former)[:MAX_FORMER],
     )

@@ -25,7 +25,7 @@ from .continuation import Continuation
 from .custody import Custody
 from .head import DamagedHead, Relation
 from .port import BucketError, BucketUnreachable
-from .tracker import POLL_TIMEOUTS, RELOG_S, Tracker
+from .tracker import RELOG_S, Tracker
 
 NOTICE_TIMEOUTS = 1  # for which a problem must last before it is logged
 LAPSE_TIMEOUTS = 10  # without a leader, after which a member is no longer cleared
@@ -56,7 +56,7 @@ class Keeper:
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._fingerprint = int.from_bytes(hashlib.sha256(f"{bucket.endpoint} {bucket.url}".encode()).digest()[:8])
         self._archive = archive = Archive(bucket)
-        self._tracker = tracker = Tracker(parts, archive, renewal)
+        self._tracker = tracker = Tracker(parts, archive, renewal, lambda: seats.is_stopping or seats.is_ending)
         self._backups = Backups(parts, ports, archive, tracker)
         self._custody = Custody(parts, ports, tracker, self._backups, seats)
         self._continuation = Continuation(parts, ports, archive, tracker, census, discovery, renewal, seats)
@@ -64,16 +64,35 @@ class Keeper:
         self._is_in_use = False  # whether its cluster is known to hold this very bucket
         self._backup_ms = 0  # the time of the newest backup, according to a leader
         self._led_s = self._loop.now_s()  # when it last had a leader
-        self._attended_s = -math.inf
         self._logged = ("", 0.0)  # the kind of the last problem, and when to log it
         self._actor.set_cleared(False)
+        self._wake_custody = self._loop.event()
+        self._wake_continuation = self._loop.event()
+        actor = self._actor
         self.tasks = [
-            partial(tracker.repeat, self._check),
-            partial(tracker.repeat, self._backups.step),
-            partial(tracker.repeat, self._custody.step, lambda: self._custody.is_ending),
-            partial(tracker.repeat, self._continuation.step),
-            partial(tracker.repeat, self._attend),
+            partial(tracker.repeat, self._check, self._loop.event()),
+            partial(tracker.repeat, self._attend, self._loop.event(), lambda: actor.is_held and actor.hears_leader),
+            partial(tracker.repeat, self._backups.step, self._loop.event()),
+            partial(tracker.repeat, self._custody.step, self._wake_custody, lambda: self._is_custody_busy),
+            partial(tracker.repeat, self._continuation.step, self._wake_continuation, lambda: not actor.hears_leader),
         ]
+
+    @property
+    def _is_custody_busy(self) -> bool:
+        actor = self._actor
+        is_settled = not actor.is_held and actor.is_current and not self._seats.is_ending
+        return actor.leader == self._name and not is_settled
+
+    def look(self) -> None:
+        """Call this after each report, which may be what a start or a stop is waiting for."""
+        if self._is_custody_busy:
+            self._wake_custody.set()
+        elif self._is_complete and not self._actor.hears_leader:
+            self._wake_continuation.set()
+
+    @property
+    def _is_complete(self) -> bool:
+        return self._tracker.head is not None and self._tracker.head.is_complete
 
     # What the member shows
 
@@ -109,8 +128,7 @@ class Keeper:
     @property
     def is_continuing(self) -> bool:
         """Whether the cluster needs no majority of its voters, since its complete backup will do."""
-        head = self._tracker.head
-        return head is not None and head.is_complete and bool(self._continuation.problem)
+        return self._is_complete and bool(self._continuation.problem)
 
     def holding(self) -> Holding:
         """Return what a command has to know of the bucket."""
@@ -217,9 +235,6 @@ class Keeper:
             actor.set_cleared(False)  # an operator may have given the cluster up meanwhile
         if actor.hears_leader:
             self._led_s = now_s
-        if now_s < self._attended_s + POLL_TIMEOUTS * self._timeout_s:
-            return  # a wait for the bucket may last for hours
-        self._attended_s = now_s
         if not actor.is_cleared and actor.hears_leader and actor.leader is not None:
             for member in actor.configuration.members if actor.leader == self._name else [actor.leader]:
                 if member != self._name:
@@ -262,6 +277,7 @@ class Keeper:
                 return
             if actor.leader not in (None, self._name):
                 self._census.ask(actor.leader)
+            self.look()
             await self._loop.sleep(POLL_S)
         if actor.leader == self._name and self._seats.is_ending:
             if cause := self._custody.why_no_last_stop():

@@ -6,6 +6,7 @@ import math
 from collections.abc import Awaitable, Callable
 
 from quorate.actors.log import logger
+from quorate.actors.runtime.loop import Event
 from quorate.raft.features import STOP_LEVEL
 from quorate.runtime.membership.origin import Parts
 from quorate.runtime.membership.renewal import Renewal
@@ -17,7 +18,6 @@ from .port import BucketError
 # In election timeouts:
 MIN_PAUSE_TIMEOUTS = 1 / 8
 MAX_PAUSE_TIMEOUTS = 10
-POLL_TIMEOUTS = 1 / 8  # between two steps of a task, most of which make no request
 
 RELOG_S = 600
 
@@ -25,13 +25,16 @@ RELOG_S = 600
 class Tracker:
     """All of a member's requests for the head go through here. It retires the member if that has been superseded.
 
+    Args:
+        is_stopping: returns whether the member or its cluster is about to stop, so that retries must not wait.
+
     Attributes:
         head: as last read or written; None if the prefix is unused, or unless `has_read`.
         relation: that of the member's cluster to that head; None if the member had no cluster then.
         is_displaced: whether a restore has taken the head while the member was cleared.
     """
 
-    def __init__(self, parts: Parts, archive: Archive, renewal: Renewal) -> None:
+    def __init__(self, parts: Parts, archive: Archive, renewal: Renewal, is_stopping: Callable[[], bool]) -> None:
         self.head: Head | None = None
         self.relation: Relation | None = None
         self.is_displaced = False
@@ -40,6 +43,7 @@ class Tracker:
         self._actor = parts.actor
         self._archive = archive
         self._renewal = renewal
+        self._is_stopping = is_stopping
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._read_s = -math.inf
         self._errors: dict[object, BucketError] = {}  # by the step that keeps failing
@@ -98,28 +102,34 @@ class Tracker:
                 f"another cluster has taken the place of its own in {self._settings.bucket}", head.lineage
             )
 
-    async def repeat(self, step: Callable[[], Awaitable[object]], is_urgent: Callable[[], bool] = bool) -> None:
-        """Take a step again and again until the node stops: after an error with growing pauses, unless it is urgent."""
-        failing_s = math.inf
-        retry_s = 0.0
-        while not self._actor.actor_stopped.is_set():
-            if self._loop.now_s() >= retry_s or is_urgent():
-                try:
-                    await step()
-                except BucketError as error:
-                    failing_s = min(failing_s, self._loop.now_s())
-                    retry_s = self._loop.now_s() + self.pause_s(failing_s)
-                    self._note(step, error)
-                else:
-                    failing_s = math.inf
-                    self._errors.pop(step, None)
-            await self._loop.sleep(self.poll_s)
+    async def repeat(
+        self, step: Callable[[], Awaitable[object]], woken: Event, is_hurried: Callable[[], bool] = bool
+    ) -> None:
+        """Take a step again and again until the node stops, and pause for longer and longer while it fails.
 
-    @property
-    def poll_s(self) -> float:
-        """A held member polls faster, since a start is waiting for it."""
-        is_waiting = self._actor.is_held or not self._actor.hears_leader
-        return self._timeout_s * POLL_TIMEOUTS * (1 / 8 if is_waiting else 1)
+        Args:
+            woken: ends the pause after a success. A change of the node's role sets it too.
+            is_hurried: returns whether that pause must be short.
+        """
+        loop = self._loop
+        short_s = MIN_PAUSE_TIMEOUTS * self._timeout_s
+        failing_s = math.inf
+        self._actor.signals.role.add(woken.set)
+        while not self._actor.actor_stopped.is_set():
+            woken.clear()
+            try:
+                await step()
+            except BucketError as error:
+                self._note(step, error)
+                failing_s = min(failing_s, loop.now_s())
+                retry_s = loop.now_s() + self.pause_s(failing_s)
+                await loop.sleep(short_s)
+                while loop.now_s() < retry_s and not self._is_stopping():
+                    await loop.sleep(short_s)
+            else:
+                failing_s = math.inf
+                self._errors.pop(step, None)
+                await loop.wait(woken, short_s if is_hurried() else self._timeout_s)
 
     def _note(self, step: object, error: BucketError) -> None:
         self._errors[step] = error

@@ -139,6 +139,8 @@ class Membership:
         if header.cluster not in self.replaces and self._renewal.record.order is None and not is_held:
             self._yielding.judge(header, report)
         self._seats.look()
+        if self.keeper is not None:
+            self.keeper.look()
 
     async def step_aside(self) -> bool:
         """Pass this member's seat to a learner, if there is one; return whether it has none now. Writes continue."""
