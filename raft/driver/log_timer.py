@@ -17,8 +17,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ..node import Node
 
-_HELD_RETRY_MS = 5
-
 
 class LogTimer:
     """Proposes commands on the state machine's behalf: expiry ticks and changes to replicated settings.
@@ -80,8 +78,6 @@ class LogTimer:
             if due_ms is not None and (deadline is None or due_ms < deadline):
                 deadline = due_ms
         self._deadline = deadline
-        if deadline is not None and deadline <= now and self._node.is_held():
-            return now + _HELD_RETRY_MS  # a duty whose command is refused would ask for another batch at once
         return deadline
 
     def _due_ms(self, now: int) -> "int | None":
