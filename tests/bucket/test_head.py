@@ -14,9 +14,9 @@ from quorate.runtime.membership.charter import Lineage
 pytestmark = pytest.mark.contract("M27", "M28")
 
 ROOT, CHARTER, SPARE = 1, 100, 999
-HOLDER = Claimant(ROOT, ROOT, Lineage(ROOT, CHARTER, ()))
-HEIR = HOLDER._replace(cluster=2)
-STOP = 50
+STOP, HEIRS_STOP = 50, 1050
+HOLDER = Claimant(ROOT, ROOT, Lineage(ROOT, CHARTER, ()), STOP)
+HEIR = HOLDER._replace(cluster=2, last_index=HEIRS_STOP)
 
 
 def backup(index):
@@ -25,12 +25,12 @@ def backup(index):
 
 def restored(cluster, *replaces):
     """A cluster that a command has started in place of those with some charters."""
-    return Claimant(cluster, cluster, Lineage(cluster, CHARTER + cluster, replaces))
+    return Claimant(cluster, cluster, Lineage(cluster, CHARTER + cluster, replaces), 100_000_000)
 
 
 SERVING = claimed(None, HOLDER, SPARE).backed_up(HOLDER, backup(10))
 STOPPED = SERVING.marked(HOLDER, STOP, backup(STOP))
-BEQUEATHED = replace(STOPPED, heir=HEIR.cluster)
+BEQUEATHED = STOPPED.bequeathed(HEIR.cluster)
 
 
 def test_first_cluster_claims_an_unused_prefix_and_gets_a_charter_if_it_has_none():
@@ -62,17 +62,36 @@ def test_resumption_of_an_earlier_stop_leaves_the_mark():
     assert STOPPED.resumed(HOLDER, STOP - 1) is None
 
 
-def test_heir_that_resumes_shuts_the_old_cluster_out():
-    head = BEQUEATHED.resumed(HEIR, STOP + 1000)
+def test_heir_takes_the_head_with_its_mark_and_shuts_the_old_cluster_out():
+    head = BEQUEATHED.inherited(HEIR, HEIRS_STOP)
 
     assert (relation(BEQUEATHED, HEIR), relation(BEQUEATHED, HOLDER)) == (Relation.HEIR, Relation.HOLDER)
     assert (relation(head, HEIR), relation(head, HOLDER)) == (Relation.HOLDER, Relation.SUPERSEDED)
-    assert not head.is_complete and head.root == ROOT
+    assert (head.is_complete, head.backup, head.root) == (True, STOPPED.backup, ROOT)
+    assert head.resumed(HOLDER, HEIRS_STOP) is None
+    assert BEQUEATHED.resumed(HEIR, HEIRS_STOP) is None and not head.resumed(HEIR, HEIRS_STOP).is_complete
 
 
-def test_old_cluster_that_resumes_or_marks_again_shuts_the_heir_out():
-    for head in BEQUEATHED.resumed(HOLDER, STOP), BEQUEATHED.marked(HOLDER, STOP + 1, backup(STOP + 1)):
+def test_old_cluster_or_another_heir_shuts_the_heir_out():
+    resumed, marked = BEQUEATHED.resumed(HOLDER, STOP), BEQUEATHED.marked(HOLDER, STOP + 1, backup(STOP + 1))
+
+    for head in resumed, marked, BEQUEATHED.bequeathed(3):
         assert relation(head, HEIR) is Relation.SUPERSEDED
+        assert head.inherited(HEIR, HEIRS_STOP) is None
+
+
+def test_heir_of_an_incomplete_backup_takes_the_head_only_as_a_restore():
+    successor = restored(5)
+    head = SERVING.bequeathed(successor.lineage.charter)
+
+    assert SERVING.bequeathed(HEIR.cluster).inherited(HEIR, HEIRS_STOP) is None
+    assert claimed(head, successor, SPARE).root == successor.root
+    assert relation(head.backed_up(HOLDER, backup(11)), successor) is Relation.SUPERSEDED
+
+
+def test_unknown_cluster_of_the_same_line_is_superseded_only_if_it_is_behind():
+    assert relation(STOPPED, HEIR._replace(last_index=STOP - 1)) is Relation.SUPERSEDED
+    assert relation(STOPPED, HEIR) is Relation.STRANGER
 
 
 def test_restore_takes_the_head_and_supersedes_the_holder_and_a_rival_restore():
@@ -95,6 +114,7 @@ def test_cluster_that_is_neither_holder_nor_heir_nor_successor_changes_nothing(o
     assert BEQUEATHED.backed_up(other, backup(later)) is None
     assert BEQUEATHED.marked(other, later, backup(later)) is None
     assert BEQUEATHED.resumed(other, later) is None
+    assert BEQUEATHED.inherited(other, later) is None
 
 
 def test_head_remembers_a_limited_number_of_former_holders():
@@ -146,7 +166,7 @@ def edited(**fields):
         *(b"", b"\xff", b"null", b"[]", b"{}", b"[" * 100_000, STOPPED.encode()[:-1]),
         *(edited(cluster=value) for value in (0, -1, 2**64, 1.0, True, "1", None)),
         *(edited(backup=value) for value in (None, "a", {"name": "head.json", "bytes": 1}, {"name": 1, "bytes": 1})),
-        *(edited(format="1"), edited(former=[[1]]), edited(replaces=7)),
+        *(edited(format="1"), edited(former=[[1]]), edited(replaces=7), edited(overruled=[None])),
     ],
     ids=lambda data: str(len(data)),
 )

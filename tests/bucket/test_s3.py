@@ -291,6 +291,7 @@ if sys.argv[1] == "patched":
     from gevent import monkey
     monkey.patch_all()
 import gevent
+import quorate.actors.runtime.affinity  # as in a member, so that a child does not take its parent's wake-ups
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import run
 from quorate.runtime.bucket import s3

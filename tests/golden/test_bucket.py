@@ -17,6 +17,7 @@ STOPPED = Head(
     charter=2,
     replaces=(3, 4),
     former=((5, 3), (6, 4)),
+    overruled=(8, 9),
     index=346,
     is_complete=True,
     backup=BACKUP,

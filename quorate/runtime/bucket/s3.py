@@ -21,6 +21,7 @@ from .port import BucketError, BucketUnreachable, Conflict, Stored
 try:
     from botocore import exceptions
     from botocore.config import Config
+    from botocore.loaders import create_loader
     from botocore.parsers import ResponseParserError
     from botocore.session import Session
     from urllib3.exceptions import HTTPError
@@ -30,7 +31,9 @@ except ImportError as error:
 CONNECT_TIMEOUT_S = 2
 READ_TIMEOUT_S = 5  # without a byte from the store
 REQUEST_TIMEOUT_S = 600  # in all, which is enough for gigabytes
-MAX_IDLE_CLIENTS = 2  # each takes about 10 MB
+MAX_IDLE_CLIENTS = 2  # a member rarely has more requests in flight
+
+_LOADER = create_loader()  # shared, because parsing the description of S3 delays the loop by tens of milliseconds
 
 _PERMISSIONS = "allow s3:GetObject, s3:PutObject and s3:DeleteObject under the prefix, and s3:ListBucket"
 _CREDENTIALS = "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile or the role"
@@ -159,6 +162,7 @@ class S3Bucket:
 def _new_client() -> Any:
     """Return a client. Looking for its credentials may block."""
     session = Session()
+    session.register_component("data_loader", _LOADER)
     if region := os.environ.get("AWS_REGION"):  # AWS's command line reads it, but botocore does not
         session.set_config_variable("region", region)
     config = Config(
@@ -204,7 +208,7 @@ def _translated(error: Exception) -> BucketError:
         case exceptions.CredentialRetrievalError():
             return BucketError("the source of the credentials has failed; check the profile or the role")
         case exceptions.SSLError() if _is_untrusted(error):
-            return BucketError("the store's certificate is not trusted; check AWS_ENDPOINT_URL, or set AWS_CA_BUNDLE")
+            return BucketError("the store's certificate is not trusted; check AWS_ENDPOINT_URL and AWS_CA_BUNDLE")
         case exceptions.ConnectTimeoutError() | exceptions.ReadTimeoutError():
             return BucketUnreachable("the store does not answer in time")
         case exceptions.ConnectionError():
@@ -237,4 +241,7 @@ def _refusal(error: Any) -> BucketError:
 
 
 def _is_untrusted(error: Any) -> bool:
-    return any(isinstance(cause, ssl.SSLCertVerificationError) for cause in error.kwargs["error"].args)
+    """Whether an `SSLError` is about the certificate or the file of authorities, and not about the connection."""
+    return any(
+        isinstance(cause, (ssl.SSLCertVerificationError, FileNotFoundError)) for cause in error.kwargs["error"].args
+    )
