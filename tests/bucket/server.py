@@ -151,9 +151,10 @@ class ServedBucket:
         self.requests = []
         self.fault = None
         self._server = server
-        self._relay = _Relay((host, 0), _Handler)
+        self._relay = _Relay(host)
         self._relay.answer = self._answer
-        self.endpoint = f"http://{host}:{self._relay.server_address[1]}"
+        port = self._relay.server_address[1]
+        self.endpoint = f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
         threading.Thread(target=self._relay.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self):
@@ -214,6 +215,10 @@ class ServedBucket:
 class _Relay(ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 128
+
+    def __init__(self, host):
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        super().__init__((host, 0), _Handler)
 
 
 class _Handler(BaseHTTPRequestHandler):
