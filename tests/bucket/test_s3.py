@@ -100,7 +100,7 @@ def test_write_whose_condition_fails_changes_nothing(bucket, store):
 
 
 @pytest.mark.parametrize("exists", [False, True], ids=["creators", "updaters"])
-@pytest.mark.parametrize("count", [2, pytest.param(8, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("count", [2, pytest.param(4, marks=pytest.mark.extended)])  # each loser waits seconds
 def test_one_of_several_racing_writers_wins(bucket, store, exists, count):
     version = run(store.put("a", b"first")) if exists else None
     together = threading.Barrier(count, timeout=T)
