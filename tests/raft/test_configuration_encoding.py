@@ -115,6 +115,23 @@ def test_feature_level_has_one_canonical_encoding(text):
         Configuration.decode(b"%d:" % len(text) + text.encode() + SAMPLE.encode())
 
 
+@pytest.mark.contract("M27", "M28")
+def test_root_and_stop_follow_the_level_and_end_with_the_cluster():
+    stopped = Configuration(("a",), cluster=77, feature_level=8, root=5, stop_index=40)
+
+    assert stopped.encode() == b"7:level 86:root 57:stop 402:771:a1:v1:01:00:"
+    assert Configuration.decode(stopped.encode()) == stopped != stopped.replaced(stop_index=0)
+    assert (stopped.replaced(learners=("b",)).root, stopped.left().stop_index) == (5, 40)
+    assert stopped.replaced(cluster=78) == Configuration(("a",), cluster=78, feature_level=8)
+
+
+@pytest.mark.parametrize("texts", [["root 0"], ["stop 0"], ["stop -1"], ["stop 1", "root 1"], ["root 1", "root 1"]])
+def test_root_and_stop_have_one_canonical_encoding(texts):
+    prefix = b"".join(b"%d:" % len(text) + text.encode() for text in texts)
+    with pytest.raises(MalformedConfiguration):
+        Configuration.decode(prefix + Configuration(("a",)).encode())
+
+
 def test_equal_configurations_encode_identically_however_constructed():
     one = Configuration(("b", "a"), addresses={"b": "y", "a": "x"}, incarnations={"b": 2, "a": 1})
     other = Configuration(("a", "b"), addresses={"a": "x", "b": "y"}, incarnations={"a": 1, "b": 2})

@@ -4,6 +4,7 @@ import os
 import shutil
 from contextlib import closing
 from itertools import count
+from pathlib import Path
 
 import gevent
 import pytest
@@ -11,10 +12,11 @@ import pytest
 from quorate import KeyValue, LocalCluster
 from quorate.actors.runtime.loop import run
 from quorate.actors.storage import ownership
+from quorate.actors.storage.backup_file import opened_backup
 from quorate.actors.storage.member_backup import backup_directory, stored_by
 from quorate.actors.storage.real_disk import RENEWAL, DirectoryInUse, RealDisk
 from quorate.member.settings import settings_from
-from quorate.raft.members.recovery import SKIPPED
+from quorate.raft.members.recovery import CONTINUATION_SKIPPED, SKIPPED
 from quorate.raft.storage.errors import StorageError
 from quorate.runtime.ports import RenewalFailed, Source
 from quorate.runtime.system import DataDirectory
@@ -27,6 +29,8 @@ from tests.support.waiting import T, until
 
 ADDRESS = "127.0.0.1:7001"
 CHUNK_BYTES = 100
+# What a daemon has left in its bucket, at its second stop: the key "key" has the value "value".
+COMPLETE = Path(__file__).parents[1] / "golden" / "level_8" / "complete.backup"
 
 
 class Crash(BaseException):
@@ -106,6 +110,40 @@ def test_member_continues_alone_with_numbers_that_skip_ahead(stopped, tmp_path, 
         assert cluster.get("key", timeout=T) == value
         assert cluster.txn().put("other", "value").commit(T).revision > SKIPPED
         assert cluster.grant(10, timeout=T).id > SKIPPED
+
+
+@pytest.mark.contract("M28")
+def test_member_continues_from_a_complete_backup_with_its_root_and_its_content(stopped, tmp_path):
+    directory, path, incarnation = prepared(stopped, tmp_path, Source.COMPLETE_BACKUP)
+    receive(directory, COMPLETE)
+
+    directory.renew(incarnation, Source.COMPLETE_BACKUP, ADDRESS, 42)
+
+    backup_directory(path, tmp_path / "continued.backup", None)
+    with opened_backup(COMPLETE) as old, opened_backup(tmp_path / "continued.backup") as new:
+        before, after = old.snapshot.configuration, new.snapshot.configuration
+        assert (after.cluster, after.root, after.addresses) == (42, before.root, {"n1": ADDRESS})
+        assert after.stop_index == new.snapshot.index == old.snapshot.index + CONTINUATION_SKIPPED
+        assert (new.snapshot.stamp_ms, new.fingerprint) == (old.snapshot.stamp_ms, old.fingerprint)
+
+
+@pytest.mark.contract("M28")
+def test_backup_without_a_stop_is_not_continued(stopped, tmp_path):
+    directory, path, incarnation = prepared(stopped, tmp_path, Source.BACKUP)
+
+    with pytest.raises(RenewalFailed, match="stopped cluster"):
+        directory.renew(incarnation, Source.COMPLETE_BACKUP, ADDRESS, 42)
+    assert ownership.identity_of(path).incarnation == incarnation
+
+
+def test_restore_of_a_complete_backup_is_not_stopped(stopped, tmp_path):
+    directory, _, incarnation = prepared(stopped, tmp_path, Source.NOTHING)
+    receive(directory, COMPLETE)
+
+    directory.renew(incarnation, Source.BACKUP, ADDRESS, 0)
+
+    with LocalCluster(directory=tmp_path) as cluster:
+        assert cluster.get("key", timeout=T) == b"value"
 
 
 def test_emptied_directory_takes_a_new_member_and_keeps_the_charter(stopped, tmp_path):

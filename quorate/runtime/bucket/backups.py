@@ -59,7 +59,7 @@ class Backups:
         claimant = tracker.claimant
         newest = tracker.head.backup if tracker.head is not None and tracker.relation is Relation.HOLDER else None
         self._look_for_changes(newest)
-        if claimant is None or tracker.relation is not Relation.HOLDER or not self._is_due(newest):
+        if claimant is None or tracker.relation is not Relation.HOLDER or tracker.fault or not self._is_due(newest):
             return
         began_s = self._loop.now_s()
         copy = await self.take(is_last=False)

@@ -13,7 +13,6 @@ from quorate.runtime.membership.charter import Lineage
 from quorate.runtime.membership.discovery import Discovery
 from quorate.runtime.membership.origin import Parts
 from quorate.runtime.membership.renewal import Renewal
-from quorate.runtime.membership.seats import Seats
 from quorate.runtime.options import AUTO
 from quorate.runtime.ports import Ports, Source
 from quorate.transport_zmq.wire.reports import MAX_REPLACED, Standing
@@ -29,6 +28,7 @@ SURVIVOR_TIMEOUTS = 2  # if a replica has data, so that the other voters may be 
 ELECTION_TIMEOUTS = 30  # if those that have returned seem to be a majority
 HEIR_TIMEOUTS = 5  # if another replica is starting; this doubles with each one that has not appeared
 LOSS_TIMEOUTS = 10  # before writes are given up
+RANK_TIMEOUTS = 1 / 8  # more, for each replica whose name sorts earlier: stores are slow to decide a race
 
 ASK_TIMEOUTS = 1 / 8
 HEIR_BYTES_PER_S = 5_000_000  # an heir gets more time for a large backup
@@ -46,7 +46,6 @@ class Continuation:
         census: Census,
         discovery: Discovery | None,
         renewal: Renewal,
-        seats: Seats,
     ) -> None:
         settings = parts.settings
         self._settings = settings
@@ -59,7 +58,6 @@ class Continuation:
         self._census = census
         self._discovery = discovery
         self._renewal = renewal
-        self._seats = seats
         self._timeout_s = settings.election_timeout_ms / 1000
         self._peers = {id: at for id, at in settings.peers.items() if id != settings.name}
         self._random_bits = ports.random_bits
@@ -67,6 +65,7 @@ class Continuation:
         self._calm_s = self._loop.now_s()  # when it last knew of a leader
         self._led_s = self._calm_s  # when it last had one itself
         self._asked_s = -math.inf
+        self._due_s = math.inf  # since when it could start from the backup
         self._seen = (0, 0.0)  # the head's serial number, and since when it has had that
         self._heirs: set[int] = set()  # those that it has waited for
 
@@ -101,15 +100,19 @@ class Continuation:
             self._led_s = now_s
         if self._has_leader:
             self._calm_s = now_s
+            self._due_s = math.inf
             self._heirs.clear()
             if self._may_be_superseded and self._tracker.is_stale(self._led_s):
                 await self._tracker.read()
             return
-        is_election = self._tracker.has_read and now_s < self._calm_s + self._timeout_s and self._actor.cluster
-        if not is_election and self._tracker.is_stale(self._calm_s):
+        is_election = now_s < self._calm_s + self._timeout_s and self._actor.cluster
+        if not (is_election or self._tracker.fault) and self._tracker.is_stale(self._calm_s):
             await self._tracker.read()
         head = self._tracker.head
-        if head is not None and self._is_due(head):
+        now_s = self._loop.now_s()
+        self._due_s = min(self._due_s, now_s) if head is not None and self._is_due(head) else math.inf
+        rank = sum(each.header.sender < self._settings.name for each in self._others)
+        if head is not None and now_s >= self._due_s + rank * RANK_TIMEOUTS * self._timeout_s:
             await self._start_from(head)
 
     # Who is there
@@ -179,7 +182,7 @@ class Continuation:
             self._seen = head.serial, now_s
         if head.backup is None or not (head.is_complete or self._settings.bucket_accept_loss):
             return False
-        if self._has_leader or self._seats.is_stopping or self._renewal.is_busy:
+        if self._has_leader or self._renewal.is_busy or self._tracker.fault:
             return False
         if not (self._may_start(head) and self._are_enough):
             return False

@@ -13,6 +13,7 @@ from quorate.runtime.ports import Ports
 
 from .backups import Backups
 from .head import Claimant, Copy, Head, Relation, claimed
+from .port import BucketUnreachable
 from .tracker import Tracker
 
 POLL_S = 0.005
@@ -61,6 +62,8 @@ class Custody:
         actor = self._actor
         if actor.configuration.feature_level < STOP_LEVEL:
             return f"that needs feature level {STOP_LEVEL}, and so this release on all members"
+        if not isinstance(self._tracker.fault, BucketUnreachable | None):
+            return str(self._tracker.fault)
         is_known = self._claimed_term == actor.term and self._tracker.relation is not Relation.HEIR
         if is_known and not (self._holds or self._may_claim):
             return "the cluster does not hold the bucket"
@@ -80,7 +83,7 @@ class Custody:
     async def step(self) -> None:
         actor = self._actor
         claimant = self._tracker.claimant
-        if actor.leader != self._settings.name or not actor.is_current or claimant is None:
+        if actor.leader != self._settings.name or not actor.is_current or claimant is None or self._tracker.fault:
             self._ending_s = self._drained_s = math.inf
             return
         term = actor.term
@@ -92,13 +95,13 @@ class Custody:
         stop_index = actor.configuration.stop_index
         if self._tracker.is_displaced and not stop_index and actor.may_reconfigure:
             actor.set_stopped(True)  # which holds the followers too
-        elif self._tracker.relation is Relation.HEIR and stop_index and actor.has_code_in_force:
+        if self._tracker.relation is Relation.HEIR and stop_index and actor.has_code_in_force:
             await self._tracker.change(lambda head: head and head.inherited(claimant, stop_index))
-        elif not self._holds:
+        if not self._holds:
             return
-        elif self._is_stop_due():
+        if self._is_stop_due():
             await self._make_last_stop(claimant)
-        elif stop_index and actor.may_reconfigure and not self.why_waiting():
+        elif actor.configuration.stop_index and actor.may_reconfigure and not self.why_waiting():
             await self._resume(claimant)
 
     # Claiming

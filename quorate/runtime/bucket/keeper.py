@@ -24,13 +24,11 @@ from .backups import Backups
 from .continuation import Continuation
 from .custody import Custody
 from .head import DamagedHead, Relation
-from .port import BucketError, BucketUnreachable
-from .tracker import RELOG_S, Tracker
+from .port import BucketUnreachable
+from .tracker import RELOG_S, UNCHECKED, Tracker
 
 NOTICE_TIMEOUTS = 1  # for which a problem must last before it is logged
 LAPSE_TIMEOUTS = 10  # without a leader, after which a member is no longer cleared
-
-_UNCHECKED = BucketError("it has not been tried yet")
 
 
 class Keeper:
@@ -55,20 +53,23 @@ class Keeper:
         self._seats = seats
         self._timeout_s = parts.settings.election_timeout_ms / 1000
         self._fingerprint = int.from_bytes(hashlib.sha256(f"{bucket.endpoint} {bucket.url}".encode()).digest()[:8])
-        self._archive = archive = Archive(bucket)
+        archive = Archive(bucket)
         self._tracker = tracker = Tracker(parts, archive, renewal, lambda: seats.is_stopping or seats.is_ending)
         self._backups = Backups(parts, ports, archive, tracker)
         self._custody = Custody(parts, ports, tracker, self._backups, seats)
-        self._continuation = Continuation(parts, ports, archive, tracker, census, discovery, renewal, seats)
-        self._fault: BucketError | None = _UNCHECKED  # why this member's own check has not passed
+        self._continuation = Continuation(parts, ports, archive, tracker, census, discovery, renewal)
         self._is_in_use = False  # whether its cluster is known to hold this very bucket
+        self._is_takeover = False
         self._backup_ms = 0  # the time of the newest backup, according to a leader
         self._led_s = self._loop.now_s()  # when it last had a leader
         self._logged = ("", 0.0)  # the kind of the last problem, and when to log it
-        self._actor.set_cleared(False)
         self._wake_custody = self._loop.event()
         self._wake_continuation = self._loop.event()
         actor = self._actor
+        actor.set_cleared(False)
+        actor.signals.role.add(self._follow_role)
+        if actor.configuration.stop_index and actor.configuration.voter_sets == ((self._name,),):
+            actor.skip_election_timeout()  # it is probably the heir, for which the others are waiting
         self.tasks = [
             partial(tracker.repeat, self._check, self._loop.event()),
             partial(tracker.repeat, self._attend, self._loop.event(), lambda: actor.is_held and actor.hears_leader),
@@ -89,6 +90,14 @@ class Keeper:
             self._wake_custody.set()
         elif self._is_complete and not self._actor.hears_leader:
             self._wake_continuation.set()
+
+    def _follow_role(self) -> None:
+        """A held leader also waits for entries to be committed or applied."""
+        actor = self._actor
+        if actor.leader == self._name and actor.is_held:
+            actor.signals.batch.add(self.look)
+        else:
+            actor.signals.batch.discard(self.look)
 
     @property
     def _is_complete(self) -> bool:
@@ -111,8 +120,8 @@ class Keeper:
         if tracker.relation is Relation.STRANGER and not self._is_in_use:
             return STRANGER.format(url=url)
         is_needed = actor.is_held and (actor.leader in (None, self._name) or not actor.hears_leader)
-        error = self._fault or (tracker.error if is_needed else None)
-        if error is _UNCHECKED:
+        error = tracker.fault or (tracker.error if is_needed else None)
+        if error is UNCHECKED and not self._is_takeover:  # or the host would be unready meanwhile
             return f"it is checking {url}"
         if isinstance(error, BucketUnreachable) and (actor.is_held or not self._is_in_use):
             return f"{AWAITS_BUCKET}{url} does not answer: {error}"
@@ -134,8 +143,8 @@ class Keeper:
         """Return what a command has to know of the bucket."""
         tracker = self._tracker
         head = tracker.head
-        error = self._fault or tracker.error
-        problem = "" if error is None and tracker.has_read else str(error or _UNCHECKED)
+        error = tracker.fault or tracker.error
+        problem = "" if error is None and tracker.has_read else str(error or UNCHECKED)
         ids = () if head is None else tuple(filter(None, (head.charter, head.cluster, head.root, head.heir)))
         return Holding(str(self._settings.bucket), ids, problem)
 
@@ -202,8 +211,7 @@ class Keeper:
         if cleared and cleared == self._actor.cluster:
             self._actor.set_cleared(True)
             self._is_in_use = True
-            if self._fault is _UNCHECKED:
-                self._fault = BucketUnreachable(str(_UNCHECKED))  # so that the host stays ready meanwhile
+            self._is_takeover = True
 
     def _leaders_answer(self) -> Heard | None:
         answer = self._census.answers.get(self._actor.leader or "")
@@ -214,14 +222,9 @@ class Keeper:
     async def _check(self) -> None:
         """Try this member's own credentials, and read the head once it has a cluster to compare that with."""
         tracker = self._tracker
-        if self._fault is not None:
-            try:
-                await tracker.read()
-                await self._archive.check(self._ports.random_bits(64))
-            except BucketError as error:
-                self._fault = error
-                raise
-            self._fault = None
+        if tracker.fault is not None:
+            await tracker.check(self._ports.random_bits(64))
+            self.look()
         is_unsure = tracker.relation not in (Relation.HOLDER, Relation.HEIR) and not self._is_in_use
         is_due = tracker.relation is None or (tracker.relation is Relation.STRANGER and tracker.is_stale(-math.inf))
         if is_unsure and is_due and tracker.claimant is not None and self._actor.leader not in (None, self._name):
@@ -239,7 +242,7 @@ class Keeper:
             for member in actor.configuration.members if actor.leader == self._name else [actor.leader]:
                 if member != self._name:
                     self._census.ask(member)
-        self._log(self._continuation.problem if self._fault is not None else self.problem)
+        self._log(self._continuation.problem if self._tracker.fault is UNCHECKED else self.problem)
 
     def _log(self, problem: str) -> None:
         """Log a problem that lasts. Its text may change with the age of the backup."""

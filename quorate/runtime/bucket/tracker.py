@@ -13,13 +13,15 @@ from quorate.runtime.membership.renewal import Renewal
 
 from .archive import Archive
 from .head import Claimant, Head, Relation, relation
-from .port import BucketError
+from .port import BucketError, BucketUnreachable
 
 # In election timeouts:
 MIN_PAUSE_TIMEOUTS = 1 / 8
 MAX_PAUSE_TIMEOUTS = 10
 
 RELOG_S = 600
+
+UNCHECKED = BucketUnreachable("it has not answered yet")
 
 
 class Tracker:
@@ -29,12 +31,14 @@ class Tracker:
         is_stopping: returns whether the member or its cluster is about to stop, so that retries must not wait.
 
     Attributes:
+        fault: why `check` has not passed, or None. Until it has, the member writes nothing else.
         head: as last read or written; None if the prefix is unused, or unless `has_read`.
         relation: that of the member's cluster to that head; None if the member had no cluster then.
         is_displaced: whether a restore has taken the head while the member was cleared.
     """
 
     def __init__(self, parts: Parts, archive: Archive, renewal: Renewal, is_stopping: Callable[[], bool]) -> None:
+        self.fault: BucketError | None = UNCHECKED
         self.head: Head | None = None
         self.relation: Relation | None = None
         self.is_displaced = False
@@ -73,6 +77,16 @@ class Tracker:
         """Return a pause between two requests that grows with the wait, which may last for days."""
         timeouts = (self._loop.now_s() - since_s) / 10 / self._timeout_s
         return self._timeout_s * min(max(MIN_PAUSE_TIMEOUTS, timeouts), MAX_PAUSE_TIMEOUTS)
+
+    async def check(self, nonce: int) -> None:
+        """Read the head, and try the member's own credentials and the store's conditional writes."""
+        try:
+            await self.read()
+            await self._archive.check(nonce)
+        except BucketError as error:
+            self.fault = error
+            raise
+        self.fault = None
 
     async def read(self) -> Head | None:
         return await self.change(lambda head: None)

@@ -234,5 +234,5 @@ class Membership:
             if not self._parts.actor.actor_stopped.is_set():
                 self._attendance.look()
                 self._seats.look()
-                if self._parts.settings.replicas and not (self.keeper is not None and self.keeper.is_continuing):
+                if self._parts.settings.replicas if self.keeper is None else not self.keeper.is_continuing:
                     self._outage.look(self.joining.peers)
