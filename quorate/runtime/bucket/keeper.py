@@ -115,24 +115,36 @@ class Keeper:
             return DISPLACED.format(url=url)
         if actor.is_held and self._custody.is_behind:
             return BEHIND.format(url=url)
-        if isinstance(tracker.error, DamagedHead) and not self._is_in_use:
-            return DAMAGED_HEAD.format(url=url, error=tracker.error)
-        if tracker.relation is Relation.STRANGER and not self._is_in_use:
-            return STRANGER.format(url=url)
-        is_needed = actor.is_held and (actor.leader in (None, self._name) or not actor.hears_leader)
-        error = tracker.fault or (tracker.error if is_needed else None)
-        if error is UNCHECKED and not self._is_takeover:  # or the host would be unready meanwhile
-            return f"it is checking {url}"
-        if isinstance(error, BucketUnreachable) and (actor.is_held or not self._is_in_use):
-            return f"{AWAITS_BUCKET}{url} does not answer: {error}"
-        if error is not None and not isinstance(error, BucketUnreachable):
-            return f"it cannot use {url}: {error}"
+        if problem := self._why_unusable():
+            return problem
         if actor.configuration.stop_index and tracker.relation is Relation.SUCCESSOR:
             return NOT_IN_BUCKET.format(url=url)
         if not (actor.is_held and actor.hears_leader):
             return self._continuation.problem
-        cause = self._custody.why_waiting() if actor.leader == self._name else ""
-        return f"{AWAITS_BUCKET}the cluster serves from {url} once it has {cause or 'the answer of its leader'}"
+        cause = self._custody.why_waiting() if actor.leader == self._name else "the word of its leader"
+        return f"{AWAITS_BUCKET}the cluster serves from {url} once it has {cause or 'an answer from there'}"
+
+    def _why_unusable(self) -> str:
+        """Return what may be wrong with this member's setting or credentials. An outage matters only to a start."""
+        actor = self._actor
+        tracker = self._tracker
+        url = self._settings.bucket
+        is_needed = actor.is_held and (actor.leader == self._name or not actor.hears_leader)
+        error = tracker.fault or (tracker.error if is_needed else None)
+        if isinstance(error, DamagedHead):
+            return DAMAGED_HEAD.format(url=url, error=error)
+        if error is not None and not isinstance(error, BucketUnreachable):
+            return f"it cannot use {url}: {error}"
+        if tracker.relation is Relation.STRANGER and (actor.is_held or not self._is_in_use):
+            return STRANGER.format(url=url)
+        if self._is_takeover and not actor.is_held:
+            return ""  # the host has been ready so far
+        is_uncompared = tracker.head is not None and tracker.relation is None and tracker.claimant is not None
+        if error is UNCHECKED or (is_uncompared and not self._is_in_use):
+            return f"it is checking {url}"
+        if error is not None and (actor.is_held or not self._is_in_use):
+            return f"{AWAITS_BUCKET}{url}: {error}"
+        return ""
 
     @property
     def is_continuing(self) -> bool:
@@ -154,6 +166,8 @@ class Keeper:
         error = self._tracker.error
         leader = self._leaders_answer()
         problem = self.problem or str(error or "")
+        if self._tracker.relation is Relation.STRANGER:
+            problem = STRANGER.format(url=self._settings.bucket)
         if leader is not None and Standing.KEEPS_BUCKET not in leader.report.standing:
             problem = problem or f"no backups are taken while {leader.header.sender} leads, which has no bucket"
         age_s = max(0, self._ports.wall.wall_ms() - news.backup_ms) / 1000 if news.backup_ms else None
@@ -167,16 +181,11 @@ class Keeper:
     # Reports
 
     def news(self) -> BucketNews:
-        head = self._tracker.head
-        is_own = head is not None and self._tracker.relation is not Relation.STRANGER
-        own_ms = head.backup.taken_ms if is_own and head is not None and head.backup is not None else 0
-        is_following = self._actor.leader not in (None, self._name) and self._backup_ms
+        head = None if self._tracker.relation is Relation.STRANGER else self._tracker.head
+        seen_ms = 0 if head is None or head.backup is None else head.backup.taken_ms
         unsaved_s = max(0.0, self._loop.now_s() - self._backups.unsaved_since_s)
-        return BucketNews(
-            self._fingerprint if self._is_in_use else 0,
-            self._backup_ms if is_following else own_ms or self._backup_ms,
-            int(1000 * unsaved_s),
-        )
+        fingerprint = self._fingerprint if self._is_in_use else 0
+        return BucketNews(fingerprint, max(seen_ms, self._backup_ms), int(1000 * unsaved_s))
 
     def standing(self) -> Standing:
         standing = Standing.KEEPS_BUCKET if self._actor.is_cleared else Standing.KEEPS_BUCKET | Standing.UNCLEARED
@@ -192,12 +201,8 @@ class Keeper:
         has_bucket = Standing.KEEPS_BUCKET in report.standing
         # A leader without a bucket serves in any case.
         vouches = Standing.UNCLEARED not in report.standing if has_bucket else is_leader
-        if (
-            vouches
-            and actor.hears_leader
-            and not actor.is_cleared
-            and self._tracker.relation is not Relation.SUPERSEDED
-        ):
+        is_superseded = self._tracker.relation is Relation.SUPERSEDED
+        if vouches and actor.hears_leader and not (actor.is_cleared or is_superseded):
             actor.set_cleared(True)
         news = BucketNews() if report.details is None else report.details.bucket
         self._is_in_use |= news.fingerprint == self._fingerprint
@@ -210,7 +215,6 @@ class Keeper:
         """Carry on from another process of this host, in which this cluster was cleared."""
         if cleared and cleared == self._actor.cluster:
             self._actor.set_cleared(True)
-            self._is_in_use = True
             self._is_takeover = True
 
     def _leaders_answer(self) -> Heard | None:
