@@ -55,7 +55,7 @@ def simulation(seed, *workloads):
     if workloads == (Lives,):
         return ServiceRun(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
     if Bucket in workloads:
-        return ServiceRun(seed, rng.pick((1, 1, 1, 3, 3, 3, 3, 3, 3, 5)), seconds=1, workloads=workloads)
+        return ServiceRun(seed, rng.pick((1,) * 8 + (3,) * 16 + (5,)), seconds=1, workloads=workloads)
     if Replicas in workloads:
         return ServiceRun(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
     if Releases in workloads:

@@ -2,7 +2,6 @@
 
 from functools import partial
 
-from quorate.actors.errors import SchemaDiffers
 from quorate.runtime.bucket.head import Copy
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.typed import START_MS
@@ -25,6 +24,7 @@ from .bucket_platform import (
     RESUMPTION,
     STOP_APPENDED,
     STOP_COMMITTED,
+    TAKEOVER,
     UPLOAD,
     BucketPlatform,
     steps_of,
@@ -37,13 +37,12 @@ from .succession import URL
 MOMENTS = {
     "an upload": steps_of(UPLOAD, LOOK, NAMING, LISTING),
     "a stop": (STOP_APPENDED, STOP_COMMITTED, *steps_of(UPLOAD, LOOK, MARK, MARK)),
-    "a start": (BEGUN, RESUME_APPENDED, RESUME_COMMITTED, *steps_of(CHECK, LOOK, HEIR, DOWNLOAD, RESUMPTION)),
+    "a start": (BEGUN, RESUME_APPENDED, RESUME_COMMITTED, *steps_of(CHECK, LOOK, HEIR, DOWNLOAD, TAKEOVER, RESUMPTION)),
     "a restart": (RESUME_APPENDED, RESUME_COMMITTED, *steps_of(LOOK, RESUMPTION)),
     "a restore": (BEGUN, *steps_of(LOOK, CLAIM, UPLOAD, NAMING)),
 }
 
 MINUTE_S = 60
-MAX_REQUESTS = 6  # for each backup of a busy cluster, besides deletions
 HARMLESS_TIMEOUTS = 5  # for which the bucket may delay a stop that must succeed
 
 
@@ -137,10 +136,7 @@ class Bucket(BucketPlatform):
 
     def finish(self):
         self._use_session()
-        self._await_write()
-
-    def excuses(self, worker, error):
-        return worker.release is Retyped and isinstance(error, SchemaDiffers)
+        self.programs.await_write()
 
     def reconcile(self):
         service = self.service
@@ -159,15 +155,18 @@ class Bucket(BucketPlatform):
     def why_unsettled(self):
         return super().why_unsettled() or (not self._strikes.are_over and "faults go on")
 
-    def _settle(self):
-        """Wait until the replicas serve. The bucket's random faults end if that takes long."""
+    def _await(self, why_not):
+        """Like `wait`, but the bucket's random faults pause if that takes long."""
         service = self.service
         share = self.store.fault_share
         until_s = service.now_s() + 8 * service.timeout_s
-        self.wait(lambda: service.now_s() < until_s and self.why_unsettled())
+        self.wait(lambda: service.now_s() < until_s and why_not())
         self.store.fault_share = 0
-        self.wait(self.why_unsettled)
+        self.wait(why_not)
         self.store.fault_share = share
+
+    def _settle(self):
+        self._await(self.why_unsettled)
         self.store.delayed_s = 0
         self._fates.clear()
         self.is_calm = True
@@ -259,7 +258,7 @@ class Bucket(BucketPlatform):
         self.is_calm = not (is_displaced or self.settings["bucket_accept_loss"])
         self._create_empty(self.seats)
         if is_displaced:
-            self.wait_ready(*service.deployed)
+            self._await(lambda: self.unready(service.deployed))
             service.seen["clusters that are displaced while they run"] += 1
         self._linger(0, 1, 3)
         if is_displaced and rng.happens(0.5):
@@ -301,7 +300,7 @@ class Bucket(BucketPlatform):
         if outage is not Outage.DENYING:  # which a member that starts is meant to report
             changes += self._rollouts + [self._crash_leader] * (self.seats > 1)
         rng.pick(changes)()
-        self._await_write()
+        self.programs.await_write()
         self.store.outage = None
         service.seen["outages that a cluster serves through"] += 1
         self._settle()
@@ -352,7 +351,7 @@ class Bucket(BucketPlatform):
         moment = rng.pick(MOMENTS[what])
         purpose = moment.rpartition(" ")[0]
         fate = fate or rng.pick((None, None, None, Fate.LATE, Fate.LATE, Fate.UNANSWERED))
-        if fate and purpose in (UPLOAD, CLAIM, NAMING, MARK, HEIR, RESUMPTION) and rng.strikes("bucket"):
+        if fate and purpose in (UPLOAD, CLAIM, NAMING, MARK, HEIR, TAKEOVER, RESUMPTION) and rng.strikes("bucket"):
             self._fates[purpose] = fate
         if not self.run_to(moment, is_too_late):
             return False
@@ -484,11 +483,6 @@ class Bucket(BucketPlatform):
     def _use_session(self):
         if leader := self.service.cluster.leader():
             self.programs.use_session(leader)
-
-    def _await_write(self):
-        since_s = self.service.now_s()
-        self.programs.probe()
-        self.wait(lambda: self.programs.acknowledged_s < since_s and "no write is acknowledged")
 
     def _linger(self, *timeouts):
         until_s = self.service.now_s() + self.rng.pick(timeouts) * self.service.timeout_s

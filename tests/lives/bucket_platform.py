@@ -4,11 +4,13 @@ import json
 from collections import Counter
 from functools import partial
 
+from quorate.actors.errors import SchemaDiffers
 from quorate.member.departure import Departure
 from quorate.raft.errors import QuorateError
 from quorate.raft.membership import Configuration
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.service.object_store import DELETE, GET, LIST, PUT
+from tests.workers.releases import Retyped
 
 from .commands import PORT
 from .platforms import PATIENCE_TIMEOUTS, Platform
@@ -20,14 +22,15 @@ STOP_TIMEOUTS = 5  # `stop_timeout_ms` in election timeouts, as an embedded memb
 # What a request is for.
 CHECK = "check"
 LOOK = "read of the head"
-UPLOAD = "upload"
-DOWNLOAD = "download"
+UPLOAD = "backup's upload"
+DOWNLOAD = "backup's download"
 LISTING = "listing"
 THINNING = "deletion"
 CLAIM = "claim"
 NAMING = "naming of a backup"
 MARK = "mark"
 HEIR = "naming of an heir"
+TAKEOVER = "takeover by the heir"
 RESUMPTION = "withdrawal of the mark"
 
 # The other moments.
@@ -154,6 +157,9 @@ class BucketPlatform(Platform):
     def _address_for(self, id):
         return id if self.peers else super()._address_for(id)
 
+    def _needed_addresses(self):
+        return []  # with a bucket, nothing may depend on assumption 9
+
     def _look_up(self, id):
         return [self.addresses[each] for each in self.hidden] if id in self.hidden else super()._look_up(id)
 
@@ -188,7 +194,7 @@ class BucketPlatform(Platform):
             return LOOK
         head = json.loads(request.data)
         if head["is_complete"]:
-            return HEIR if head["heir"] else MARK
+            return HEIR if head["heir"] else MARK if head["cluster"] == self.accounts.head["cluster"] else TAKEOVER
         if not head["index"]:
             return CLAIM
         return RESUMPTION if request.worker.site.host.node.configuration.stop_index else NAMING
@@ -211,6 +217,9 @@ class BucketPlatform(Platform):
 
     def begin(self, worker):
         self.programs.begin(worker)
+
+    def excuses(self, worker, error):
+        return worker.release is Retyped and isinstance(error, SchemaDiffers)
 
     def after_batch(self, site):
         node = site.host.node

@@ -24,12 +24,11 @@ class Programs:
 
     Attributes:
         are_idle: whether they send nothing.
-        acknowledged_s: when the last write that has been acknowledged was sent.
     """
 
     def __init__(self, platform, rng):
         self.are_idle = False
-        self.acknowledged_s = -1.0
+        self._acknowledged_s = -1.0  # when the last write that has been acknowledged was sent
         self._platform = platform
         self._service = platform.service
         self._succession = platform.accounts
@@ -50,7 +49,7 @@ class Programs:
 
     def _acknowledge(self, command):
         self._succession.acknowledge(command, self._platform.seats)
-        self.acknowledged_s = max(self.acknowledged_s, self._succession.sent_s[command])
+        self._acknowledged_s = max(self._acknowledged_s, self._succession.sent_s[command])
 
     # In the workers
 
@@ -105,6 +104,12 @@ class Programs:
         site = self._rng.pick(sites)
         if site.runtime.settings.bucket == URL:
             site.host.read(LINEARIZABLE, partial(self._read, site.host, self._service.now_s()))
+
+    def await_write(self):
+        """Run until a write that is sent from now on has been acknowledged."""
+        since_s = self._service.now_s()
+        self.probe()
+        self._platform.wait(lambda: self._acknowledged_s < since_s and "no write is acknowledged")
 
     def _written(self, command, error, _):
         if error is None:  # after the batch, which the checker has yet to see

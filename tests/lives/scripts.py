@@ -11,9 +11,9 @@ from .platforms import Platform
 
 
 @contextmanager
-def scripted():
+def scripted(kind=Platform):
     """Yield a platform with three seats, no replicas yet, and a name server that answers in full."""
-    with Service(RandomSource(0), draw_plan(RandomSource(0), 3, [Platform])) as service:
+    with Service(RandomSource(0), draw_plan(RandomSource(0), 3, [kind])) as service:
         (platform,) = service.workloads
         platform.dns.lag_s = platform.dns.missing = 0
         platform.dns.is_truncating = False
