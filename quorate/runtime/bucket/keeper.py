@@ -263,7 +263,10 @@ class Keeper:
     @property
     def _lets_leave(self) -> bool:
         """Whether this member leads, and no voter that has announced its stop has to wait for the cluster's."""
-        return self._actor.leader == self._name and self._actor.is_current and not self._custody.is_ending
+        actor = self._actor
+        _, committed = actor.committed
+        are_voters_final = committed.voter_sets == actor.configuration.voter_sets
+        return actor.leader == self._name and actor.is_current and are_voters_final and not self._custody.is_ending
 
     async def await_last_stop(self) -> None:
         """If this voter's stop ends the majority, wait until the complete backup is in the bucket."""
@@ -294,7 +297,9 @@ class Keeper:
     @property
     def _has_vote(self) -> bool:
         actor = self._actor
-        return actor.configuration.votes(self._name) and not actor.is_removed and not actor.actor_stopped.is_set()
+        _, committed = actor.committed
+        is_voter = actor.configuration.votes(self._name) or committed.votes(self._name)
+        return is_voter and not actor.is_removed and not actor.actor_stopped.is_set()
 
     def _may_leave(self, since_s: float) -> bool:
         answer = self._leaders_answer()

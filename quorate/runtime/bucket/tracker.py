@@ -10,6 +10,7 @@ from quorate.actors.runtime.loop import Event
 from quorate.raft.features import STOP_LEVEL
 from quorate.runtime.membership.origin import Parts
 from quorate.runtime.membership.renewal import Renewal
+from quorate.transport_zmq.wire.reports import MAX_REPLACED
 
 from .archive import Archive
 from .head import Claimant, Head, Relation, relation
@@ -112,9 +113,10 @@ class Tracker:
         self.is_displaced |= actor.is_cleared and may_stop and claimant.root != head.root
         actor.set_cleared(False)
         if head.is_complete or not self.is_displaced:
-            self._renewal.retire(
-                f"another cluster has taken the place of its own in {self._settings.bucket}", head.lineage
-            )
+            lineage = head.lineage
+            if claimant.root not in (head.root, *lineage.replaces):  # several restores ago; its programs must be told
+                lineage = lineage._replace(replaces=(claimant.root, *lineage.replaces)[:MAX_REPLACED])
+            self._renewal.retire(f"another cluster has taken the place of its own in {self._settings.bucket}", lineage)
 
     async def repeat(
         self, step: Callable[[], Awaitable[object]], woken: Event, is_hurried: Callable[[], bool] = bool

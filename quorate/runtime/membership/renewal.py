@@ -196,6 +196,9 @@ class Renewal:
                 self.retire(f"a command has replaced its cluster by that of {header.sender}", theirs)
         elif own == theirs.cluster and theirs.charter:
             self._update(record._replace(met=own, lineage=theirs))
+        elif not has_state and record.lineage.cluster in theirs.replaces:
+            # It has set its data aside for a cluster that is gone too. Its programs must learn that before it joins.
+            self._update(record._replace(met=theirs.cluster, lineage=theirs))
         elif own in (0, theirs.cluster) and theirs.cluster not in record.lineage.replaces:
             self._update(record._replace(met=theirs.cluster))
 
