@@ -374,6 +374,7 @@ class Bucket(BucketPlatform):
         loses_power = self.rng.happens(0.3)
         for id in list(self.alive if ids is None else ids):
             self.kill(id, loses_power=loses_power)
+        self.service.run(0)  # for the processes to vanish
 
     def _stop_all(self, ids=None):
         """Ask replicas to stop: at once, or one by one, so that the last may have been the only voter."""
@@ -436,9 +437,10 @@ class Bucket(BucketPlatform):
 
     def _wait_for_mark(self):
         self.wait_stopped()
-        if self.is_calm and not self.accounts.is_complete:
+        must_be_complete = self.is_calm and not self.alive
+        if must_be_complete and not self.accounts.is_complete:
             raise InvariantError("M27", "all replicas have stopped gracefully, but no backup is complete")
-        self.service.seen["graceful stops that must leave a mark"] += self.is_calm
+        self.service.seen["graceful stops that must leave a mark"] += must_be_complete
 
     def _create_empty(self, number):
         """Start replicas with empty disks, under new names, or under those of replicas that are gone."""

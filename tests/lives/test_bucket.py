@@ -233,7 +233,7 @@ def test_member_with_the_prefix_of_another_service_is_not_ready_and_changes_noth
 @pytest.mark.parametrize(
     ("outage", "words"),
     [
-        (Outage.FAILING, f"it waits for its bucket: {URL} does not answer"),
+        (Outage.FAILING, f"it waits for its bucket: {URL}: the store is unavailable"),
         pytest.param(Outage.DENYING, f"it cannot use {URL}: the store denies access", marks=pytest.mark.extended),
     ],
 )

@@ -49,6 +49,7 @@ class Rules:
         self._node = node
         self._step = step = Step(node)
         self._elections = elections = ElectionRules(step)
+        self._followed = (0, 0)  # the term and the cluster of the last leader that the node has heard
         self._follower = follower = FollowerRules(step)
         self._leader: LeaderRules | None = None
         self._pacing: dict[Progress, PacingRules] = {}
@@ -198,7 +199,11 @@ class Rules:
             return
         if node.term < message.term and kind not in _WITHOUT_TERM and kind is not wire.VoteRequest:
             step.require(False, "E4", "ignores a higher term")
+        if kind in _FROM_LEADER and self._is_from_rival(message):
+            step.require(step.changed_nothing(), "S1", "acts on the leaders of two clusters in one term")
+            return
         if kind in _FROM_LEADER:
+            self._followed = message.term, message.cluster
             self._elections.heard_leader(message)
         elif self._leader is not None and kind in _REQUESTS:
             self._elections.sticky_ms = self._leader.heard_ms + node.config.election_timeout_ms
@@ -207,6 +212,12 @@ class Rules:
             rule(message)
         elif self._leader is not None and message.term == step.term:
             self._leader.on_response(message)
+
+    def _is_from_rival(self, message: wire.Message) -> bool:
+        """Whether a node without a cluster follows another cluster's leader in this term, as after a continuation."""
+        term, cluster = self._followed
+        is_taken = self._node.role.leader not in (None, message.sender) and message.term == term
+        return is_taken and not self._node.identity.cluster and 0 != cluster != message.cluster != 0
 
     def _end_step(self) -> None:
         node, step = self._node, self._step
