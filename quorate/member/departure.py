@@ -33,6 +33,7 @@ POLL_S = 0.02
 FORK_S = 2.0  # in a reload, gunicorn forks the new workers within this time before it stops the old ones
 BOOT_S = 10.0  # how long an owner waits for a new worker that is still importing the application
 REQUESTS_S = 5.0  # how long requests may drain; half of the shortest common grace period, that of `docker stop`
+LAST_REQUESTS_SHARE = 0.8  # of `stop_timeout_ms`, if a last stop may follow; by default 2 s of `docker stop` are left
 RETURN_S = 1.0  # how long leader-only jobs get to return, and finished jobs to be recorded
 LIVES_ON_S = 120.0  # the longest common grace period, that of Amazon ECS
 
@@ -122,7 +123,7 @@ class Departure:
     def _report(self) -> None:
         """Tell another process that runs the member when this one has drained, since a last stop waits for that."""
         process = self._process
-        has_requests = self.notice is Notice.TOLD and self._age_s < REQUESTS_S and not process.has_serving_child
+        has_requests = self._may_have_requests and not process.has_serving_child
         pipe = process.attachment.pipe
         if pipe is not self._reported and self._has_drained and not has_requests:
             self._reported = pipe
@@ -140,6 +141,13 @@ class Departure:
         if not jobs.has_ticks and not jobs.is_retired:  # ticks may be using the tenure's token
             jobs.is_retired = True
             self._process.wake()
+
+    @property
+    def _may_have_requests(self) -> bool:
+        """An open stream keeps a server from exiting until it is killed, so this goes by the clock."""
+        settings = self._process.settings
+        last_s = LAST_REQUESTS_SHARE * settings.stop_timeout_ms / 1000 if settings.bucket else 0.0
+        return self.notice is Notice.TOLD and self._age_s < max(REQUESTS_S, last_s)
 
     @property
     def _has_drained(self) -> bool:
@@ -176,7 +184,7 @@ class Departure:
         await self._serve_until(owner, lambda: self.notice is not Notice.TOLD or self._age_s >= REQUESTS_S)
         if self._runs(owner):
             runtime.node.keep_saved(not has_stepped_aside)  # without a seat, its disk is not needed
-        await self._serve_until(owner, lambda: self._has_drained)
+        await self._serve_until(owner, lambda: self._has_drained and not self._may_have_requests)
         if self._runs(owner) and self.notice is not Notice.ENDS:  # or it is about to be closed, which does the same
             await runtime.hand_over()
             self._prepared = owner
