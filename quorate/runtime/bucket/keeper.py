@@ -265,7 +265,7 @@ class Keeper:
         """Whether this member leads, and no voter that has announced its stop has to wait for the cluster's."""
         actor = self._actor
         _, committed = actor.committed
-        are_voters_final = committed.voter_sets == actor.configuration.voter_sets
+        are_voters_final = committed.voter_sets == actor.configuration.voter_sets and not committed.joint
         return actor.leader == self._name and actor.is_current and are_voters_final and not self._custody.is_ending
 
     async def await_last_stop(self) -> None:
