@@ -254,6 +254,18 @@ SECTIONS = {
         Metric("disk_size_bytes", GAUGE, "Size of the disk that holds the data directory."),
         Metric("disk_full", GAUGE, "Whether the member rejects commands because its disk is full: 1 or 0."),
     ),
+    "Bucket": (
+        Metric(
+            "bucket_backup_age_seconds",
+            GAUGE,
+            "Age of the bucket's newest backup; absent if none is known. It also grows while nothing changes.",
+        ),
+        Metric(
+            "bucket_unsaved_seconds",
+            GAUGE,
+            "Time for which the bucket has lacked a change; 0 if it has all. Absent without a bucket.",
+        ),
+    ),
     "Clients": (
         Metric("client_connections", GAUGE, "Open client connections."),
         Metric("client_sessions", GAUGE, "Client sessions that the cluster remembers."),

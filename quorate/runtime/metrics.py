@@ -1,4 +1,4 @@
-"""A member's metrics, in addition to the node's: clients, network, readiness and jobs."""
+"""A member's metrics, in addition to the node's: clients, network, readiness, the bucket and jobs."""
 
 from __future__ import annotations
 
@@ -64,4 +64,8 @@ class RuntimeMetrics:
         yield Sample("network_received_frames_total", statistics.frames_received)
         yield from from_zero("network_frames_refused_total", REASONS, statistics.refused)
         yield from from_zero("network_frames_dropped_total", DROP_REASONS, statistics.dropped)
+        if (bucket := self._state.bucket()) is not None:
+            yield Sample("bucket_unsaved_seconds", bucket["unsaved_s"])
+            if bucket["backup_age_s"] is not None:
+                yield Sample("bucket_backup_age_seconds", bucket["backup_age_s"])
         yield from paced(job_samples(self._state.jobs()))

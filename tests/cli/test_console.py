@@ -29,6 +29,16 @@ def test_status_table_shows_endpoints_verbatim(text, capsys):
     assert row.split()[1:3] == [text, "unreachable"]
 
 
+@pytest.mark.parametrize("text", AWKWARD)
+def test_status_shows_a_bucket_and_its_problem_verbatim(text, capsys):
+    bucket = {"url": f"s3://b/{text}", "backup_age_s": 90_000.5, "unsaved_s": 61.5, "problem": f"{text}\x1b[2J"}
+    node = {"id": "n1", "role": "follower", "term": 1, "commit_index": 1, "applied_index": 1, "bucket": bucket}
+    table_console().print(status._report([EndpointStatus("h:1", node, None)], cluster=False))
+
+    expected = f"bucket s3://b/{text}: newest backup 1 day, 1:00:00 old, changes unsaved for 0:01:01 n1: {text}\\x1b[2J"
+    assert " ".join(capsys.readouterr().out.split()).endswith(expected)
+
+
 def test_history_checker_shows_keys_verbatim(tmp_path):
     history = tmp_path / "history.ndjson"
     operation = {"process": 1, "op": "get", "key": "user:a:[b]", "result": "never written", "start": 0, "end": 1}

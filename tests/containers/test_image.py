@@ -26,10 +26,11 @@ def test_image_is_small():
     assert sizes[0] - sizes[1] < MAX_BYTES
 
 
-def test_image_has_the_package_version_and_supports_tracing():
+def test_image_has_the_package_version_and_supports_tracing_and_buckets():
     labels = json.loads(podman("image", "inspect", "--format", "{{json .Labels}}", image()))
     assert podman("run", "--rm", image(), "--version").endswith(f" {labels['org.opencontainers.image.version']}")
-    podman("run", "--rm", "--entrypoint", "python3", image(), "-c", "import quorate.actors.tracing.spans")
+    extras = "import quorate.actors.tracing.spans, quorate.runtime.bucket.s3"
+    podman("run", "--rm", "--entrypoint", "python3", image(), "-c", extras)
 
 
 def test_image_has_no_pip():

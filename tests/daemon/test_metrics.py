@@ -42,7 +42,9 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
         "release_mixed_seconds",
         "release_provisional",
         "release_switches",
-    }, "the store does not time its commands, and is no typed machine"
+        "bucket_backup_age_seconds",
+        "bucket_unsaved_seconds",
+    }, "the store does not time its commands, is no typed machine, and has no bucket"
     assert found["client_requests_failed_total", "NoSpace"] == 0
     assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
     assert found["queue_dead_jobs", "mail"] == 1

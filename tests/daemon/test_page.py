@@ -8,13 +8,17 @@ from selenium.webdriver.common.by import By
 from quorate import CommandFailed, Machine, Queue, command
 from quorate.client.client import Client
 from tests.browser.browsers import browser, prefer, resize
+from tests.bucket.conftest import bucket, s3_server
 from tests.support.daemon_cluster import hand_over, trio
 from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
+from tests.support.metrics import scrape
 from tests.support.rollout import Rollout
+from tests.support.shell import Shell
 from tests.support.troubled_jobs import store_troubled_jobs
+from tests.support.unsaved import never_backed_up
 from tests.support.waiting import until
 
-__all__ = ["browser"]
+__all__ = ["browser", "bucket", "s3_server"]
 
 T = 30
 PHONE = (390, 844)
@@ -238,6 +242,48 @@ def test_page_shows_a_rollout_with_its_labels_as_text(tmp_path, closing, pages):
     until(lambda: "n3 still has other code" in page.run(later))
 
 
+@pytest.mark.contract("M26")
+def test_page_status_and_metrics_show_unsaved_changes_and_then_the_backup(tmp_path, pages, bucket):
+    with never_backed_up(tmp_path, bucket) as daemon:
+        page, shell = pages(daemon), Shell("--endpoints", daemon.client_address)
+
+        def status():
+            return shell("status", env={"COLUMNS": "300"})
+
+        page.until("#bucket", f"{bucket.url}: no backup is known", "Changes have been unsaved", "n1: access is denied")
+        page.until("#verdict", "n1 has a problem with the bucket")
+        assert page.elements("#verdict.care")
+        assert page.elements("#bucket")[0].is_displayed()
+        assert f"bucket {bucket.url}: no backup is known, changes unsaved for 0:" in status()
+        assert "n1: access is denied" in status()
+        assert scrape(daemon)["bucket_unsaved_seconds",] > 0
+        assert ("bucket_backup_age_seconds",) not in scrape(daemon)
+
+        bucket.fault = None
+
+        page.until("#verdict", "All is well")
+        page.until("#bucket", f"{bucket.url}: the newest backup is ", "No changes are unsaved")
+        assert len(page.elements("#bucket li")) == 2
+        assert status().endswith(" old, no unsaved changes\n")
+        assert scrape(daemon)["bucket_unsaved_seconds",] == 0
+        assert scrape(daemon)["bucket_backup_age_seconds",] > 0
+
+        later = """
+            const { cluster } = window.quorate;
+            const bucket = { url: "s3://<b>/x", backup_age_s: 1e6, unsaved_s: %d };
+            const modules = Promise.all([import("./verdict.js"), import("./bucket.js")]);
+            return modules.then(([{ verdict }, { drawBucket }]) => {
+                drawBucket({ ...cluster, bucket });
+                return [verdict({ ...cluster, bucket }).words, document.querySelector("#bucket li").textContent];
+            });
+        """
+        idle, line = page.run(later % 0)
+        assert idle.startswith("All is well")
+        assert line == "s3://<b>/x: the newest backup is 12 days old"
+        assert page.run(later % 960)[0].startswith("n1 leads")
+        assert page.run(later % 960)[0].endswith("; changes have been unsaved for 16 min")
+
+
 class Dice(Machine):
     """Has another state on each member that has its own `FACE`."""
 
@@ -280,7 +326,7 @@ def test_page_shows_troubled_queues_and_schedules_first_with_their_names_as_text
     client = closing(Client([daemon.client_address]))
     page = pages(daemon)
     page.until("#verdict", "leads")
-    assert not page.elements(".jobs:not([hidden])")
+    assert not page.elements(".jobs:not([hidden]), #bucket-card:not([hidden])")
 
     name = "z<img src=x>" + 150 * "z"
     store_troubled_jobs(client, name)

@@ -157,6 +157,10 @@ ROWS = {
         Panel("Log size", "bytes", {"{{node}}": "disk_log_bytes{}"}),
         Panel("Log entries", "none", {"{{node}}": "raft_log_entries{}"}),
     ),
+    "Bucket": (
+        Panel("Unsaved changes", "s", {"{{node}}": "bucket_unsaved_seconds{}"}, width=12),
+        Panel("Backup age", "s", {"{{node}}": "bucket_backup_age_seconds{}"}, width=12),
+    ),
     "Clients": (
         Panel("Request rate", "reqps", {"{{node}}": rate("client_requests_total{}")}),
         Panel(

@@ -19,6 +19,7 @@ EVERY = "500ms"
 HASTE = 100  # by which the time that a rule looks back is shortened
 SECONDS = {"s": 1, "m": 60, "h": 3600}
 RANGE = re.compile(r"\[(\d+)([smh])\]")
+MINUTES = re.compile(r"> \d+ \* 60\b")
 PENDING = re.compile(r"^( +for:) \w+", re.MULTILINE)
 
 
@@ -36,7 +37,8 @@ def promtool(*arguments, **settings):
 
 
 def hastened(query):
-    """A query that looks back for seconds instead of minutes."""
+    """A query that looks back for seconds instead of minutes, and whose limits in minutes are as much shorter."""
+    query = MINUTES.sub(rf"\g<0> / {HASTE}", query)
     return RANGE.sub(lambda found: f"[{int(found[1]) * SECONDS[found[2]] / HASTE:.0f}s]", query)
 
 

@@ -178,6 +178,26 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateRolloutStalled", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
       - { expr: ALERTS, eval_time: 23m, exp_samples: [] }
 
+  - name: changes that are unsaved for a quarter of an hour, also before the first backup; not if idle or cut off
+    interval: 1m
+    input_series:
+      - { series: 'quorate_bucket_unsaved_seconds{job="quorate", instance="a", node="n1"}', values: "0+60x20 0x5" }
+      - { series: 'quorate_bucket_unsaved_seconds{job="quorate", instance="b", node="n2"}', values: "0+60x20 0x5" }
+      - { series: 'quorate_server_has_leader{job="quorate", instance="a", node="n1"}', values: "1x26" }
+      - { series: 'quorate_server_has_leader{job="quorate", instance="b", node="n2"}', values: "1x26" }
+      - { series: 'quorate_bucket_unsaved_seconds{job="quorate-idle", instance="c", node="n1"}', values: "0x26" }
+      - { series: 'quorate_bucket_backup_age_seconds{job="quorate-idle", instance="c", node="n1"}', values: "86400+60x26" }
+      - { series: 'quorate_server_has_leader{job="quorate-idle", instance="c", node="n1"}', values: "1x26" }
+      - { series: 'quorate_bucket_unsaved_seconds{job="quorate-idle", instance="d", node="n2"}', values: "86400+60x26" }
+      - { series: 'quorate_server_has_leader{job="quorate-idle", instance="d", node="n2"}', values: "0x26" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 16m, exp_samples: [] }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 17m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateChangesUnsaved", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
+
   - name: dead letters, once for all replicas
     interval: 1m
     input_series:

@@ -1,12 +1,14 @@
 """A real Prometheus scrapes a real cluster: the dashboard has data, and each alert fires and resolves."""
 
 import json
+import re
 import subprocess
 from contextlib import ExitStack, closing
 
 import pytest
 
 from quorate import Client, CommandFailed
+from tests.bucket.conftest import bucket, s3_server
 from tests.faults.conftest import in_namespaces
 from tests.ops.dashboard import FILE
 from tests.ops.prometheus import Prometheus, hastened, program, promtool
@@ -14,18 +16,21 @@ from tests.ops.troubled import TroubledCluster
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import bootstrapper, quorate, ready
 from tests.support.rollout import Rollout
+from tests.support.unsaved import never_backed_up
 from tests.support.waiting import T, until
 from tests.typed.machines import Archive, Process
 
-__all__ = ["in_namespaces"]
+__all__ = ["bucket", "in_namespaces", "s3_server"]
 
 JOB = "quorate"
 CHOICE = {"$job": JOB, "$node": ".*", "$__rate_interval": "5m"}
 DIVERGED = "QuorateReplicasDiverged"
 HEALED = "QuorateReplicaHealed"
 STALLED = "QuorateRolloutStalled"
+UNSAVED = "QuorateChangesUnsaved"
 MACHINE_FULL = {"QuorateMachineNearlyFull", "QuorateMachineFull"}
 ONLY_IN_TROUBLE = {"Error rate", "Refused frames and connections"}
+ONLY_WITH_A_BUCKET = {"Unsaved changes", "Backup age"}
 
 
 @pytest.fixture(scope="module")
@@ -41,6 +46,16 @@ def watched(tmp_path_factory, in_namespaces):
         yield cluster, prometheus
 
 
+def dashboard_queries():
+    """Yield the title of its panel, and each query as Grafana would send it."""
+    for panel in json.loads(FILE.read_text(encoding="utf-8"))["panels"]:
+        for target in panel.get("targets", ()):
+            query = target["expr"]
+            for variable, value in CHOICE.items():
+                query = query.replace(variable, value)
+            yield panel["title"], query
+
+
 def test_promtool_accepts_the_metrics(watched):
     cluster, _ = watched
     with cluster.troubled_jobs():
@@ -52,11 +67,8 @@ def test_promtool_accepts_the_metrics(watched):
 
 def test_each_dashboard_panel_has_data(watched):
     _, prometheus = watched
-    panels = json.loads(FILE.read_text(encoding="utf-8"))["panels"]
-    for title, query in [(panel["title"], each["expr"]) for panel in panels for each in panel.get("targets", ())]:
-        for variable, value in CHOICE.items():
-            query = query.replace(variable, value)
-        if title in ONLY_IN_TROUBLE:
+    for title, query in dashboard_queries():
+        if title in ONLY_IN_TROUBLE | ONLY_WITH_A_BUCKET:
             prometheus.ask(hastened(query))
         else:
             until(lambda query=query: prometheus.ask(hastened(query)), f"does {title} show anything: {query}")
@@ -108,7 +120,7 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
         with cluster.frozen("n1"):
             fire(no_leader)
     end(flaps, no_leader, *at_risk)
-    tested = {DIVERGED, HEALED, STALLED, *MACHINE_FULL, *(name for name, _ in seen)}
+    tested = {DIVERGED, HEALED, STALLED, UNSAVED, *MACHINE_FULL, *(name for name, _ in seen)}
     assert tested == {rule["name"] for rule in prometheus.rules()}
 
 
@@ -168,3 +180,23 @@ def test_full_machine_fires_its_alerts(tmp_path):
         until(lambda: MACHINE_FULL.issubset(name for name, _ in prometheus.firing()), "do they fire")
         Archive.on(client).clear(timeout=T)
         until(lambda: MACHINE_FULL.isdisjoint(name for name, _ in prometheus.firing()), "do they end")
+
+
+@pytest.mark.extended
+@pytest.mark.contract("M26")
+def test_cluster_without_any_backup_fires_its_alert_until_it_has_one(tmp_path, bucket):
+    program("prometheus")
+    with ExitStack() as stack:
+        daemon = stack.enter_context(never_backed_up(tmp_path, bucket))
+        prometheus = stack.enter_context(closing(Prometheus(tmp_path / "prometheus", JOB, [daemon.http])))
+        alert = until(lambda: prometheus.firing().get((UNSAVED, None)), "does it fire")
+        assert re.fullmatch(
+            r"The bucket lacks the changes of the last [\d.m ]+s\.", alert["annotations"]["description"]
+        )
+
+        bucket.fault = None
+
+        until(lambda: (UNSAVED, None) not in prometheus.firing(), "does it end")
+        shown = {title for title, query in dashboard_queries() if prometheus.ask(hastened(query))}
+        assert shown >= ONLY_WITH_A_BUCKET
+        assert promtool("check", "metrics", input=daemon.ask("/metrics")[1]) == ""

@@ -55,7 +55,8 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
       disk     size of its data directory
 
     Below the table are the state's size and quota, the cost of a snapshot, a typed machine's release in force and any
-    rollout, schedules, and problems, including those of members that were not asked, as far as the leader knows them.
+    rollout, the age of the bucket's newest backup, schedules, and problems, including those of members that were not
+    asked, as far as the leader knows them.
     --watch with --json prints one object per second, one per line.
 
     \b
@@ -152,6 +153,7 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
     lines = [
         *map(Text, _sizes((leading or newest).get("sizes", {}))),
         *map(Text, map(one_line, _rollout(nodes, leading))),
+        *map(Text, map(one_line, _bucket(nodes, leading))),
         *map(_schedule, newest.get("schedules", ())),
         *problems,
     ]
@@ -177,7 +179,7 @@ def _rollout(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Ite
     if not replicas:
         return
     release = max(replicas, key=lambda node: (node is leading, node.get("applied_index", 0)))["release"]
-    mixed = f"; mixed for {timedelta(seconds=int(release['mixed_s']))}" if release["others"] else ""
+    mixed = f"; mixed for {_duration(release['mixed_s'])}" if release["others"] else ""
     yield f"release in force: {_release_name(release)}{mixed}"
     provisional = {node["id"] for node in replicas if node["release"]["provisional"]}
     for id, other in sorted(release["others"].items()):
@@ -192,6 +194,18 @@ def _rollout(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Ite
 def _release_name(release: dict[str, Any]) -> str:
     code: str = release["code"][:CODE_DIGITS]
     return f"{release['label']} (code {code})" if release["label"] else code
+
+
+def _bucket(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Iterator[str]:
+    """Yield a line on the bucket's newest backup, and on the changes that it lacks."""
+    users = [node for node in nodes if node.get("bucket")]
+    if not users:
+        return
+    bucket = max(users, key=lambda node: (node is leading, node.get("applied_index", 0)))["bucket"]
+    age_s, unsaved_s = bucket["backup_age_s"], bucket["unsaved_s"]
+    newest = "no backup is known" if age_s is None else f"newest backup {_duration(age_s)} old"
+    changes = f"changes unsaved for {_duration(unsaved_s)}" if unsaved_s else "no unsaved changes"
+    yield f"bucket {bucket['url']}: {newest}, {changes}"
 
 
 def _schedule(each: dict[str, Any]) -> Text:
@@ -268,6 +282,8 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
         problems.append("the disk is full")
     if node.get("snapshot_failure"):
         problems.append(f"the log keeps growing because snapshots fail: {node['snapshot_failure']}")
+    if (problem := (node.get("bucket") or {}).get("problem")) and not any(problem in other for other in problems):
+        problems.append(problem)
     if node.get("diverged"):
         problems.append(f"replicas have diverged: the state of {', '.join(node['diverged'])} differs; see the runbook")
     if node.get("transfer"):
@@ -293,6 +309,10 @@ def _problems(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str]
 def _is_unresponsive(follower: dict[str, Any], leading: dict[str, Any]) -> bool:
     """Return whether a member has been silent for longer than an election timeout."""
     return not follower.get("heard", True) and follower["silent_ms"] > leading.get("election_timeout_ms", 0)
+
+
+def _duration(seconds: float) -> str:
+    return str(timedelta(seconds=int(seconds)))
 
 
 def _ago(age_ms: int | None) -> str:

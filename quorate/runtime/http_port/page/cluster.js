@@ -24,6 +24,7 @@ export function assemble(sources, own) {
     end: led?.last_index ?? max(statuses, "last_index"),
     id: basis.cluster ?? null,
     release: basis.release ?? statuses.find(({ release }) => release)?.release ?? null, // a witness reports none
+    bucket: basis.bucket ?? statuses.find(({ bucket }) => bucket)?.bucket ?? null, // a rollout may be adding it
   };
   cluster.members = ids(basis, live).map((id) => member(id, basis, cluster, sources));
   return cluster;

@@ -31,6 +31,14 @@ export function say(node, text) {
   if (node.textContent !== shown) node.textContent = shown;
 }
 
+/** Shows lines in a list, or hides the list's card if there are none. An unchanged line keeps its selection, so that it can be copied. */
+export function drawLines(id, lines) {
+  const list = byId(id);
+  list.closest(".card").hidden = lines.length === 0;
+  while (list.children.length > lines.length) list.lastElementChild.remove();
+  lines.forEach((line, i) => say(list.children[i] ?? list.appendChild(element("li")), line));
+}
+
 /** Returns a link to another member's page. */
 export function link(base, text) {
   return element("a", { href: `${base}/` }, text);

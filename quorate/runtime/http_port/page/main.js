@@ -3,6 +3,7 @@
 import { assemble } from "./cluster.js";
 import { byId, element, link, printable, say } from "./dom.js";
 import { drawBars } from "./bars.js";
+import { drawBucket } from "./bucket.js";
 import { drawJobs } from "./jobs.js";
 import { drawRelease } from "./release.js";
 import { drawRing } from "./ring.js";
@@ -70,6 +71,7 @@ function drawAll(cluster, now) {
   say(byId("cluster"), cluster.id ? `cluster ${cluster.id.slice(0, 8)}` : "");
   notice();
   drawRelease(cluster);
+  drawBucket(cluster);
   drawRing(cluster, now - flowedAt < FLOW_MS);
   figures(cluster);
   rate.draw(Date.now());

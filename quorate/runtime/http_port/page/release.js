@@ -1,16 +1,12 @@
 // A typed machine's release in force, the replicas with other code, and what a switch waits for.
 
-import { byId, element } from "./dom.js";
+import { drawLines } from "./dom.js";
 
 const CODE_DIGITS = 8;
 
 /** Fills the card, or hides it if no release is in force. */
 export function drawRelease({ release, members }) {
-  byId("release-card").hidden = release === null;
-  if (release === null) return;
-  const list = element("ul", {}, ...lines(release, members).map((line) => element("li", {}, line)));
-  // An unchanged list keeps its selection, so that a label can be copied.
-  if (byId("release").textContent !== list.textContent) byId("release").replaceChildren(...list.children);
+  drawLines("release", release === null ? [] : lines(release, members));
 }
 
 function lines(release, members) {

@@ -1,9 +1,10 @@
 // The state of the cluster in one line.
 
 import { isLost, isWell } from "./cluster.js";
-import { row } from "./words.js";
+import { duration, row } from "./words.js";
 
 const STALLED_S = 15 * 60; // a rollout that stays mixed for this long is a problem, as in the log and the alert
+const UNSAVED_S = 15 * 60; // and so is a change that no backup has for this long, as in the alert
 
 /** Returns the line and its severity: "well", "care" or "grave". */
 export function verdict(cluster) {
@@ -26,7 +27,7 @@ function electing({ term, members }) {
   return { weight: "grave", words: `No leader in term ${term}${who}` };
 }
 
-function troubled({ members, release }) {
+function troubled({ members, release, bucket }) {
   const found = [];
   const named = (test, is, are) => {
     const ids = members.filter(test).map(({ id }) => id);
@@ -38,6 +39,8 @@ function troubled({ members, release }) {
   named(({ node }) => node?.refused_by, "is refused by the others", "are refused by the others");
   named(({ node }) => node?.removed, "was removed from the cluster", "were removed from the cluster");
   named(({ id }) => release?.mixed_s >= STALLED_S && Object.hasOwn(release.others, id), "still has other code", "still have other code");
+  named(({ node }) => node?.bucket?.problem, "has a problem with the bucket", "have problems with the bucket");
+  if (bucket?.unsaved_s > UNSAVED_S) found.push(`changes have been unsaved for ${duration(1000 * bucket.unsaved_s)}`);
   const unread = members.filter(({ standing, source }) => standing === "heard" && isLost(source)).map(({ id }) => id);
   if (unread.length) found.push(`the page of ${row(unread)} cannot be reached`);
   return found;

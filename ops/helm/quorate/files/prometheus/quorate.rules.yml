@@ -151,6 +151,18 @@ groups:
           description: "{{ $value }} replica(s) do not have the code in force. Finish the rollout, or roll it back."
           runbook_url: docs/runbook.md#stalled-rollout
 
+      - alert: QuorateChangesUnsaved
+        # Not the age of the newest backup, which also grows in an idle cluster, and is absent before the first one.
+        # A member that is cut off hears of no backups. Raise the limit if a backup is larger than 400 MB.
+        expr: max by (job) (quorate_bucket_unsaved_seconds and quorate_server_has_leader == 1) > 15 * 60
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The backups of {{ $labels.job }} are not reaching its bucket"
+          description: The bucket lacks the changes of the last {{ $value | humanizeDuration }}.
+          runbook_url: docs/runbook.md#unsaved-changes
+
       - alert: QuorateDeadLetters
         # Every replica reports the same queues and schedules.
         expr: max by (job, queue) (quorate_queue_dead_jobs) > 0
