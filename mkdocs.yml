@@ -112,6 +112,7 @@ nav:
       - operate.md
       - runbook.md
       - tracing.md
+      - bucket.md
       - backup.md
       - upgrading.md
   - Reference:

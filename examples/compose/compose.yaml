@@ -9,6 +9,8 @@ services:
       QUORATE_DISCOVER: web:7101
       QUORATE_REPLICAS: "3"
       QUORATE_SECRET: ${QUORATE_SECRET:?run quorate secret generate}
+      QUORATE_BUCKET: s3://my-bucket/tickets # keeps the state after `down`
+    env_file: bucket.env # the bucket's credentials
     # No `volumes`, which replicas would share. The image's VOLUME gives each its own.
     restart: unless-stopped
-    stop_grace_period: 60s
+    stop_grace_period: 60s # for requests, and the handover or the last backup

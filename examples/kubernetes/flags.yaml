@@ -14,7 +14,7 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60 # for preStop, requests, jobs and the handover
+      terminationGracePeriodSeconds: 60 # for preStop, requests, jobs, and the handover or the last backup
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -39,18 +39,21 @@ spec: # no `replicas`: use `kubectl scale`, so that applying this again never st
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: QUORATE_DISCOVER, value: "flags-members:7101"}
             - {name: QUORATE_REPLICAS, value: "3"} # the voters, however many pods run
+            - {name: QUORATE_BUCKET, value: "s3://my-bucket/flags"} # for backups
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NAME).flags-members:7101"}
             - {name: QUORATE_DATA_DIR, value: /var/lib/quorate/member}
             - {name: QUORATE_SECRET_FILE, value: /run/quorate/secret}
             - {name: QUORATE_HTTP, value: "[::]:7301"} # for probes and metrics
             - {name: QUORATE_HTTP_HOSTS, value: $(QUORATE_NAME).flags-members}
+          envFrom:
+            - secretRef: {name: flags-bucket}
           ports:
             - {name: web, containerPort: 8000}
             - {name: member-http, containerPort: 7301}
           startupProbe: # uvicorn listens once the member has caught up
             tcpSocket: {port: web}
             periodSeconds: 2
-            failureThreshold: 43200 # a day, since it may be waiting for `quorate init` or a backup
+            failureThreshold: 43200 # a day, since it may be waiting for a command or the bucket
           livenessProbe: # a member that has failed closes this port
             httpGet: {path: /livez, port: member-http}
             timeoutSeconds: 5

@@ -6,6 +6,7 @@ metadata:
 data:
   QUORATE_DISCOVER: tickets-members:7101
   QUORATE_REPLICAS: "3" # the voters, however many pods run
+  QUORATE_BUCKET: s3://my-bucket/tickets # keeps the state while no pod runs
   QUORATE_DATA_DIR: /var/lib/quorate/member # any user may write to the top of an emptyDir
 ---
 apiVersion: v1
@@ -23,7 +24,7 @@ metadata:
   name: tickets
 spec:
   replicas: 3
-  strategy: # never Recreate, which loses the state
+  strategy: # Recreate keeps the state too, but the service is down meanwhile
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   selector:
     matchLabels: {app: tickets}
@@ -33,7 +34,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60 # for preStop, requests and the handover
+      terminationGracePeriodSeconds: 60 # for preStop, requests, and the handover or the last backup
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -53,10 +54,11 @@ spec:
           envFrom:
             - configMapRef: {name: tickets}
             - secretRef: {name: tickets}
+            - secretRef: {name: tickets-bucket}
           startupProbe: # uvicorn listens once the member has caught up
             tcpSocket: {port: 8000}
             periodSeconds: 2
-            failureThreshold: 43200 # a day, since it may be waiting for `quorate init` or a backup
+            failureThreshold: 43200 # a day, since it may be waiting for a command or the bucket
           livenessProbe:
             httpGet: {path: /livez, port: 8000}
             timeoutSeconds: 5

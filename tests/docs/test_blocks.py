@@ -42,6 +42,7 @@ OTHERS = {
     "maelstrom.md": ("console",),
     "boards.md": (*RUN, "console"),
     "boards-operation.md": (*RUN, "console"),
+    "bucket.md": ("console", "json"),
     "containers.md": ("console",),
     "deploy.md": ("console", "dockerfile", "systemd", "yaml"),
     "django.md": ("python", "sh", "text"),
