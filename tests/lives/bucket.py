@@ -15,7 +15,6 @@ from .bucket_platform import (
     CLAIM,
     DOWNLOAD,
     HEIR,
-    LISTING,
     LOOK,
     MARK,
     NAMING,
@@ -35,11 +34,11 @@ from .strikes import Strikes
 from .succession import URL
 
 MOMENTS = {
-    "an upload": steps_of(UPLOAD, LOOK, NAMING, LISTING),
+    "an upload": steps_of(UPLOAD, LOOK, NAMING),
     "a stop": (STOP_APPENDED, STOP_COMMITTED, *steps_of(UPLOAD, LOOK, MARK, MARK)),
     "a start": (BEGUN, RESUME_APPENDED, RESUME_COMMITTED, *steps_of(CHECK, LOOK, HEIR, DOWNLOAD, TAKEOVER, RESUMPTION)),
     "a restart": (RESUME_APPENDED, RESUME_COMMITTED, *steps_of(LOOK, RESUMPTION)),
-    "a restore": (BEGUN, *steps_of(LOOK, CLAIM, UPLOAD, NAMING)),
+    "a restore": (BEGUN, *steps_of(LOOK, UPLOAD, CLAIM)),
 }
 
 MINUTE_S = 60
@@ -55,7 +54,7 @@ class Bucket(BucketPlatform):
     @classmethod
     def prepare(cls, plan, rng):
         super().prepare(plan, rng)
-        plan.drawn[cls] = lasts_minutes = rng.happens(0.12)
+        plan.drawn[cls] = lasts_minutes = rng.happens(0.1)
         if lasts_minutes:
             cls.set_timeout(plan, 5000)  # with which they cost little
         plan.machine = rng.pick((None, None, None, None, First))
@@ -77,8 +76,9 @@ class Bucket(BucketPlatform):
         self.store.choose = lambda request: self._fates.pop(self.purpose_of(request), None)
         if chance.happens(0.15):
             self.use_peers()
-        if chance.happens(0.7):  # what makes a run long is left mostly to the workload `replicas`
-            self.dns.missing = self.dns.lag_s = 0
+        # What makes a run long is left mostly to the workload `replicas`.
+        self._dns_faults = (self.dns.missing, self.dns.lag_s) if chance.happens(0.3) else (0, 0)
+        self.dns.missing = self.dns.lag_s = 0
         self.commands.settle_timeouts = 0.5
         self._operator.losses = (0,) * 9 + (0.1,)
 
@@ -87,7 +87,7 @@ class Bucket(BucketPlatform):
         return self.service.step_rng
 
     def start(self):
-        is_added = self.rng.happens(0.06) and bool(self._rollouts)
+        is_added = self.rng.happens(0.04) and bool(self._rollouts)
         fault_share = self.rng.pick((0, 0, 0, 0.03, 0.1))
         settings = self.settings
         if is_added:
@@ -107,6 +107,7 @@ class Bucket(BucketPlatform):
             self.service.seen["clusters that add a bucket"] += 1
         if self.rng.happens(0.3):
             self._add_history()
+        self.dns.missing, self.dns.lag_s = self._dns_faults
 
     def _add_history(self):
         """Leave more backups than are kept, of this line and of an earlier one."""
@@ -174,7 +175,7 @@ class Bucket(BucketPlatform):
 
     def _check_is_saved(self):
         now_s = self.service.now_s()
-        if self.may_need_operator or self.store.delayed_s or not self.is_calm:
+        if self.may_need_operator or self.store.delayed_s or not (self.is_calm and self.accounts.head):
             self._undisturbed_s = now_s
         since_s = self.accounts.unsaved_since_s
         if since_s is not None and now_s > max(since_s, self._undisturbed_s) + MINUTE_S:

@@ -195,9 +195,11 @@ class BucketPlatform(Platform):
         head = json.loads(request.data)
         if head["is_complete"]:
             return HEIR if head["heir"] else MARK if head["cluster"] == self.accounts.head["cluster"] else TAKEOVER
-        if not head["index"]:
+        if head["cluster"] != self.accounts.head.get("cluster"):
             return CLAIM
-        return RESUMPTION if request.worker.site.host.node.configuration.stop_index else NAMING
+        if head["heir"]:
+            return HEIR
+        return RESUMPTION if head["backup"] == self.accounts.head["backup"] else NAMING
 
     def _on_request(self, request, step):
         if step == "sent":

@@ -8,6 +8,7 @@ from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import QuorateError
 from quorate.raft.machines.session_commands import FIRST_CHOSEN, in_session, open_as, plain
 from quorate.raft.machines.session_table import APPLIED
+from quorate.raft.quorum import majority
 from quorate.transport_sim.workloads.ledger import Ledger
 from quorate.transport_sim.world.checker_state import InvariantError
 from tests.workers.releases import First
@@ -48,7 +49,9 @@ class Programs:
         return command
 
     def _acknowledge(self, command):
-        self._succession.acknowledge(command, self._platform.seats)
+        seats = self._platform.seats
+        # Without `replicas`, M24 does not apply, and a new cluster serves once a majority of the peers are voters.
+        self._succession.acknowledge(command, majority(seats) if self._platform.peers else seats)
         self._acknowledged_s = max(self._acknowledged_s, self._succession.sent_s[command])
 
     # In the workers

@@ -36,10 +36,10 @@ CLUSTERS = (
     in_core(
         "restored cluster keeps the id of the old one",
         "members/recovery",
-        "        cluster=cluster,\n        feature_level=",
-        "        cluster=old.cluster,\n        feature_level=",
+        "cluster=cluster,\n        feature_level=old.feature_level,\n    )",
+        "cluster=old.cluster,\n        feature_level=old.feature_level,\n    )",
     ),
-    in_core("log time restarts in a restored cluster", "members/recovery", "backup.stamp_ms, new)", "0, new)"),
+    in_core("log time restarts in a restored cluster", "members/recovery", "skipped, backup.stamp_ms", "skipped, 0"),
     in_core(
         "backup without sessions",
         "driver/machine_reads",

@@ -9,6 +9,7 @@ are left to the tests of the roles.)
 from __future__ import annotations
 
 from .boards import BOARDS
+from .bucket import BUCKET
 from .clusters import CLUSTERS
 from .command_line import COMMAND_LINE
 from .connections import CONNECTIONS
@@ -432,6 +433,7 @@ MUTATIONS = (
     *MEMBER_LOGIC,
     *LIVES,
     *REPLICAS,
+    *BUCKET,
     *WORKERS,
     *QUEUES,
     *SCHEDULES,

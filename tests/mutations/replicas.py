@@ -32,7 +32,7 @@ REPLICAS = (
         "if False:",
     ),
     _bug("replicas recover from any survivor", "founding", "not in replaced, replica.log", "not in replaced, (0, 0)"),
-    _bug("old replicas never join their successor", "renewal", "self._retire(header.sender, theirs)", "pass"),
+    _bug("old replicas never join their successor", "renewal", "if may_replace:", "if False:"),
     _bug(
         "unlisted replicas get seats",
         "seats",
