@@ -4,12 +4,16 @@ To use a cluster that is already running, see `python -m tests.kubernetes`.
 """
 
 import compileall
+import json
 import os
 import secrets
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from tests.bucket.server import WEED
 from tests.containers.image import archive
 from tests.kubernetes.cluster import RUNNING, Cluster, started
 from tests.kubernetes.namespace import Namespace
@@ -17,6 +21,7 @@ from tests.kubernetes.programs import require
 from tests.kubernetes.release import Release
 from tests.support import installed
 from tests.support.daemons import CHECKOUT
+from tests.support.programs import unavailable
 
 NAMESPACES = pytest.StashKey[list]()
 
@@ -33,24 +38,46 @@ def kubernetes(tmp_path_factory):
 
 
 @pytest.fixture(scope="package")
-def tag(kubernetes, tmp_path_factory):
+def tag(kubernetes, request):
     """The tag of the image with this checkout's code, which a cluster that was already running gets as a layer."""
-    return _add_code(kubernetes, tmp_path_factory.mktemp("code")) if os.environ.get(RUNNING) else "latest"
+    return request.getfixturevalue("add_image")() if os.environ.get(RUNNING) else "latest"
 
 
 @pytest.fixture(scope="package")
-def app_tag(kubernetes, tmp_path_factory):
+def app_tag(add_image):
     """The tag of an image with this checkout's code and the FastAPI examples."""
     web = CHECKOUT / "examples" / "web"
-    return _add_code(kubernetes, tmp_path_factory.mktemp("app"), web / "service.py", web / "tickets.py")
+    return add_image(web / "service.py", web / "tickets.py")
 
 
-def _add_code(kubernetes, folder, *modules):
-    tag = f"code-{secrets.token_hex(4)}"
+@pytest.fixture(scope="package")
+def add_image(kubernetes, tmp_path_factory):
+    """A function that gives the nodes an image with this checkout's code and further modules, and returns its tag."""
+    folder = tmp_path_factory.mktemp("code")
     installed.build(folder)
     compileall.compile_dir(folder, quiet=1)
-    kubernetes.add_image(tag, [*folder.iterdir(), *modules])
-    return tag
+
+    def add(*modules):
+        tag = f"code-{secrets.token_hex(4)}"
+        kubernetes.add_image(tag, [*folder.iterdir(), *modules])
+        return tag
+
+    return add
+
+
+@pytest.fixture(scope="package")
+def new_bucket(kubernetes):
+    """A function that returns the URL of an unused prefix on a real S3 server, and the variables that lead there."""
+    if not WEED.exists():
+        unavailable("SeaweedFS is missing; run tests/bucket/fetch")
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with kubernetes.start(sys.executable, "-m", "tests.kubernetes.s3", **pipes) as server:
+
+        def create():
+            print(file=server.stdin, flush=True)
+            return json.loads(server.stdout.readline())
+
+        yield create
 
 
 @pytest.fixture(scope="package")

@@ -23,19 +23,22 @@ BASH = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-
 class Example:
     """A service in a namespace. A subclass has its `NAME`, its `PAGE` of the manual, and a method `write`."""
 
-    def __init__(self, namespace, tag):
+    def __init__(self, namespace, tag, bucket):
+        self.bucket, variables = bucket
         self.namespace = namespace
         self.cluster = namespace.cluster
         self.url = f"http://{self.NAME}.{namespace.name}.svc/{self.NAME}"
+        lines = [f"{name}={value}\n" for name, value in variables.items()]
+        (namespace.folder / "bucket.env").write_text("".join(lines), encoding="utf-8")
         (namespace.folder / MANIFESTS).mkdir(parents=True)
         for file in (CHECKOUT / MANIFESTS).glob(f"{self.NAME}*.yaml"):
             text = file.read_text(encoding="utf-8").replace("cpu: 100m", "cpu: 10m")
             text = text.replace(f"registry.example/{self.NAME}:1", f"{REPOSITORY}:{tag}")
-            (namespace.folder / MANIFESTS / file.name).write_text(text, encoding="utf-8")
+            (namespace.folder / MANIFESTS / file.name).write_text(self._with_bucket(text), encoding="utf-8")
 
-    def follow(self, heading, page=None, typed=None):
+    def follow(self, heading, page=None, typed=None, **variables):
         """Run the commands under a heading of the manual; at a terminal if there is a `typed` answer."""
-        commands = "".join(commands_under(heading, page or self.PAGE))
+        commands = self._with_bucket("".join(commands_under(heading, page or self.PAGE)))
         prelude = f"""
             cd {self.namespace.folder}
             kubectl() {{ {program("kubectl")} --namespace={self.namespace.name} "$@"; }}
@@ -44,9 +47,13 @@ class Example:
         command = (*BASH, f"exec 2>&1\n{prelude}\n{commands}")
         if typed is not None:
             command = ("script", "--quiet", "--return", "--command", shlex.join(command), "/dev/null")
-        printed = self.cluster.run(*command, given=typed)
+        printed = self.cluster.run(*command, given=typed, environment=variables)
         print(printed)
         return printed
+
+    def use_recreate(self):
+        patch = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
+        self.namespace.kubectl("patch", f"deployment/{self.NAME}", f"--patch={json.dumps(patch)}")
 
     def pods(self):
         """Return the node of each replica, including those that are stopping."""
@@ -94,3 +101,6 @@ class Example:
                 done.set()
             for worker in workers:
                 worker.result()
+
+    def _with_bucket(self, text):
+        return text.replace(f"s3://my-bucket/{self.NAME}", self.bucket)

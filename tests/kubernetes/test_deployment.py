@@ -1,7 +1,5 @@
 """The life of examples/kubernetes/tickets.yaml, a Deployment without disks, with the commands of docs/deploy.md."""
 
-import json
-
 import pytest
 
 from tests.kubernetes.cluster import CURL
@@ -23,15 +21,12 @@ class Tickets(Example):
     NAME = "tickets"
     PAGE = "deploy.md"
 
-    def __init__(self, namespace, tag):
-        super().__init__(namespace, tag)
+    def __init__(self, namespace, tag, bucket):
+        super().__init__(namespace, tag, bucket)
         self.sold = []
 
     def write(self):
         self.sold.append(int(self.cluster.run(*CURL, "--fail-with-body", "--request", "POST", self.url)))
-
-    def backups(self):
-        return {file.name: file.read_bytes() for file in self.namespace.folder.glob("*.backup")}
 
     def change(self, *command):
         self.namespace.kubectl(*command, DEPLOYMENT)
@@ -65,8 +60,8 @@ class Tickets(Example):
 
 
 @pytest.fixture
-def tickets(namespace, app_tag):
-    tickets = Tickets(namespace, app_tag)
+def tickets(namespace, app_tag, new_bucket):
+    tickets = Tickets(namespace, app_tag, new_bucket())
     tickets.follow("A Deployment")
     tickets.check()
     return tickets
@@ -94,12 +89,11 @@ def test_rollouts_a_drain_and_scaling_fail_no_request(tickets, restarts, replica
     print(len(tickets.sold), "requests")
 
 
-@pytest.mark.contract("M23", "M24", "M25")
-def test_state_survives_a_scale_to_one_and_comes_back_from_a_backup_after_recreate(tickets):
+@pytest.mark.contract("M23", "M24", "M25", "M28")
+def test_state_survives_a_scale_to_one_and_recreate_and_comes_back_from_the_bucket_after_a_kill(tickets):
     namespace = tickets.namespace
     with pytest.raises(AssertionError, match="the cluster exists already"):
         namespace.kubectl("exec", DEPLOYMENT, "--", "quorate", "init")
-    tickets.follow("Back up")
 
     namespace.kubectl("scale", "--replicas=1", DEPLOYMENT)
     eventually(lambda: len(tickets.pods()) == 1 and not tickets.ready_pods(), "is one replica left, and not ready")
@@ -110,30 +104,22 @@ def test_state_survives_a_scale_to_one_and_comes_back_from_a_backup_after_recrea
     tickets.follow("Scale the Deployment")
     tickets.check()
 
-    tickets.follow("Back up")
-    saved = tickets.sold.copy()
-    backups = tickets.backups()
-    assert len(backups) == 2
-    tickets.write()
+    tickets.use_recreate()
+    tickets.change("rollout", "restart")
+    tickets.wait_for(SEATS)
 
-    recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
-    namespace.kubectl("patch", DEPLOYMENT, f"--patch={json.dumps(recreate)}")
     old = set(tickets.pods())
-    namespace.kubectl("rollout", "restart", DEPLOYMENT)
-    eventually(lambda: not old & set(tickets.pods()), "have the old replicas stopped")
-    tickets.wait_until_all_say("quorate restore FILE", SEATS)
+    tickets.isolate(*old)  # as with a kill, they cannot commit their stop
+    namespace.kubectl("delete", "pods", *old)
+    tickets.wait_until_all_say(f"quorate restore {tickets.bucket}", SEATS)
 
-    with pytest.raises(
-        AssertionError, match="terminated with exit code 3"
-    ):  # its timeout also outlasts the members' `start_timeout`
-        tickets.follow("Back up")
-    assert tickets.backups() == backups
+    with pytest.raises(AssertionError, match="terminated with exit code 3"):  # outlasts the members' `start_timeout`
+        namespace.kubectl("exec", DEPLOYMENT, "--", "quorate", "get", "anything", "--timeout=60")
     assert not tickets.ready_pods()
     pods = namespace.get("pods", "--selector=app=tickets")["items"]
     assert [each["status"]["containerStatuses"][0]["restartCount"] for each in pods] == SEATS * [0]
 
-    tickets.follow("Start again from a backup")
-    tickets.sold = saved
+    tickets.follow("Start again from a backup", typed="y\n")
     tickets.check()
 
 

@@ -1,8 +1,8 @@
 """The life of examples/kubernetes/flags.yaml, with the commands that the manual shows."""
 
 import json
+import re
 import secrets
-import shutil
 from contextlib import contextmanager
 
 import pytest
@@ -25,8 +25,8 @@ class Flags(Example):
     NAME = "flags"
     PAGE = "kubernetes-apps.md"
 
-    def __init__(self, namespace, tag):
-        super().__init__(namespace, tag)
+    def __init__(self, namespace, tag, bucket):
+        super().__init__(namespace, tag, bucket)
         self.written = []
 
     def apply(self):
@@ -65,8 +65,8 @@ class Flags(Example):
 
 
 @pytest.fixture
-def flags(namespace, app_tag):
-    flags = Flags(namespace, app_tag)
+def flags(namespace, app_tag, new_bucket):
+    flags = Flags(namespace, app_tag, new_bucket())
     flags.follow("A StatefulSet", "deploy.md")
     flags.check(3)
     return flags
@@ -108,28 +108,24 @@ def test_scales_up_down_and_up_again_and_restarts_without_failed_requests(flags)
     flags.check(5)
 
 
-def test_restores_a_backup_in_place_and_in_a_new_namespace(flags, request, new_namespace, app_tag):
+@pytest.mark.contract("M26", "M28")
+def test_restarts_from_its_volumes_and_goes_back_to_an_earlier_backup(flags):
+    flags.namespace.kubectl("scale", "statefulset/flags", "--replicas=0")
+    eventually(lambda: not flags.pods(), "have all replicas stopped")
     flags.follow("Scale up")
-    flags.follow("Back up")
+    listed = flags.namespace.kubectl("exec", "flags-0", "--", "quorate", "backups")
+    backup = max(re.findall(r"s3://\S+\.backup", listed))  # the names sort by time
     saved = flags.written.copy()
-    flags.write()
-    flags.written = saved.copy()
+    flags.check(5)
 
-    flags.follow("Restore a backup")
+    manifest = flags.namespace.folder / MANIFEST
+    text = manifest.read_text(encoding="utf-8")
+    manifest.write_text(text.replace(flags.bucket, f"{flags.bucket}-2"), encoding="utf-8")
+    flags.follow("Restore a backup", backup=backup)
+    flags.written = saved
     flags.check(3)
     flags.follow("Scale up")
     flags.check(5)
-    flags.namespace.kubectl("delete", "statefulset/flags")
-
-    moved = Flags(new_namespace(request), app_tag)
-    moved.written = saved
-    [backup] = flags.namespace.folder.glob("*.backup")
-    shutil.copy(backup, moved.namespace.folder)
-    secret = moved.cluster.quorate("secret", "generate").stdout.strip()
-    moved.namespace.kubectl("create", "secret", "generic", "flags", f"--from-literal=secret={secret}")
-    moved.apply()
-    moved.follow("Restore a backup")
-    moved.check(3)
 
 
 @pytest.mark.contract("M25")
