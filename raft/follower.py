@@ -238,13 +238,16 @@ class Follower(Role):
         Args:
             quiet_ms: how much longer than usual to wait for the leader's next message.
         """
-        if self.leader is None:
+        is_other = self.leader != leader
+        # Two clusters may have the same term (contract M28), and a node with an empty log has not chosen between them.
+        if self.leader is None or (is_other and not (self.node.log.last_index or self.hears_leader(now))):
             self.leader = leader
+            self._round = 0
             # Redraw for each leader: the node with the shortest timeout campaigned, so the remaining ones skew long.
             self.timeout_ms = self.node.eligibility.draw_timeout()
             self.node.tracer.role_changed()
             self.node.outbox.take_back_pre_votes()  # a node that hears from a leader must not help depose it
-        elif self.leader != leader:
+        elif is_other:
             # Election safety (contract S1) rules this out; following the second leader would make it worse.
             self.node.drop("second leader", leader, "claims term", self.node.term, "of leader", self.leader)
             return False

@@ -43,7 +43,7 @@ class Custody:
         """Whether this member leads, and the voters that are stopping must wait for the last stop."""
         actor = self._actor
         is_marked = self._marked == self._stop == (actor.term, actor.configuration.stop_index)
-        is_heir = self._tracker.relation is Relation.HEIR  # the mark that it has found is still there
+        is_heir = self._relation is Relation.HEIR  # the mark that it has found is still there
         return self._seats.is_ending and not (is_marked or is_heir or self.why_no_last_stop())
 
     @property
@@ -52,6 +52,11 @@ class Custody:
         head = self._tracker.head
         is_holder = self._tracker.relation is Relation.HOLDER and self._actor.leader == self._settings.name
         return is_holder and head is not None and head.index > self._actor.log.last_index
+
+    @property
+    def _relation(self) -> Relation | None:
+        """The cluster's relation to the head; None unless it was found in this term. A follower's may be long past."""
+        return self._tracker.relation if self._claimed_term == self._actor.term else None
 
     @property
     def _holds(self) -> bool:
@@ -64,8 +69,7 @@ class Custody:
             return f"that needs feature level {STOP_LEVEL}, and so this release on all members"
         if not isinstance(self._tracker.fault, BucketUnreachable | None):
             return str(self._tracker.fault)
-        is_known = self._claimed_term == actor.term and self._tracker.relation is not Relation.HEIR
-        if is_known and not (self._holds or self._may_claim):
+        if self._relation not in (None, Relation.HEIR) and not (self._holds or self._may_claim):
             return "the cluster does not hold the bucket"
         return ""
 
@@ -89,9 +93,11 @@ class Custody:
         term = actor.term
         if self._led[0] != term:
             self._led = term, self._loop.now_s()
-        if self._claimed_term != term or self._must_claim_again():
+        if self._claimed_term != term:
             await self._claim(claimant)
             self._claimed_term = term
+        if self._must_claim_again():
+            await self._claim(claimant)
         stop_index = actor.configuration.stop_index
         if self._tracker.is_displaced and not stop_index and actor.may_reconfigure:
             actor.set_stopped(True)  # which holds the followers too
@@ -119,7 +125,7 @@ class Custody:
     @property
     def _may_claim(self) -> bool:
         """A stopped cluster claims nothing: that would leave its mark behind in the bucket with which it stopped."""
-        is_successor = self._tracker.relation is Relation.SUCCESSOR
+        is_successor = self._relation is Relation.SUCCESSOR
         return is_successor and not self._actor.configuration.stop_index and not self.why_waiting()
 
     def _must_claim_again(self) -> bool:

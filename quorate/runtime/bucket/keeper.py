@@ -28,6 +28,7 @@ from .port import BucketUnreachable
 from .tracker import RELOG_S, UNCHECKED, Tracker
 
 NOTICE_TIMEOUTS = 1  # for which a problem must last before it is logged
+ASK_TIMEOUTS = 1 / 8  # between a leader's questions
 LAPSE_TIMEOUTS = 10  # without a leader, after which a member is no longer cleared
 
 
@@ -62,6 +63,7 @@ class Keeper:
         self._is_takeover = False
         self._backup_ms = 0  # the time of the newest backup, according to a leader
         self._led_s = self._loop.now_s()  # when it last had a leader
+        self._asked_s = -math.inf
         self._logged = ("", 0.0)  # the kind of the last problem, and when to log it
         self._wake_custody = self._loop.event()
         self._wake_continuation = self._loop.event()
@@ -88,6 +90,7 @@ class Keeper:
         """Call this after each report, which may be what a start or a stop is waiting for."""
         if self._is_custody_busy:
             self._wake_custody.set()
+            self._ask_again()
         elif self._is_complete and not self._actor.hears_leader:
             self._wake_continuation.set()
 
@@ -117,7 +120,7 @@ class Keeper:
             return BEHIND.format(url=url)
         if problem := self._why_unusable():
             return problem
-        if actor.configuration.stop_index and tracker.relation is Relation.SUCCESSOR:
+        if actor.configuration.stop_index and tracker.relation is Relation.SUCCESSOR and not self._is_in_use:
             return NOT_IN_BUCKET.format(url=url)
         if not (actor.is_held and actor.hears_leader):
             return self._continuation.problem
@@ -242,11 +245,26 @@ class Keeper:
             actor.set_cleared(False)  # an operator may have given the cluster up meanwhile
         if actor.hears_leader:
             self._led_s = now_s
-        if not actor.is_cleared and actor.hears_leader and actor.leader is not None:
-            for member in actor.configuration.members if actor.leader == self._name else [actor.leader]:
-                if member != self._name:
-                    self._census.ask(member)
+        self._ask_again()
         self._log(self._continuation.problem if self._tracker.fault is UNCHECKED else self.problem)
+
+    def _ask_again(self) -> None:
+        """Ask those who could clear this member, or who may have withdrawn a notice of their stop.
+
+        A member that has restarted without `bucket` and `replicas` sends no reports by itself.
+        """
+        actor = self._actor
+        now_s = self._loop.now_s()
+        if actor.leader != self._name:
+            members = [actor.leader] if actor.leader and actor.hears_leader and not actor.is_cleared else []
+        elif actor.is_held or self._seats.is_ending:
+            members = [id for id in actor.configuration.members if id != self._name]
+        else:
+            members = []
+        if members and (actor.leader != self._name or now_s >= self._asked_s + ASK_TIMEOUTS * self._timeout_s):
+            self._asked_s = now_s
+            for member in members:
+                self._census.ask(member)
 
     def _log(self, problem: str) -> None:
         """Log a problem that lasts. Its text may change with the age of the backup."""
@@ -281,6 +299,8 @@ class Keeper:
             if actor.hears_leader:
                 led_s = now_s
             if now_s > min(reached_s + RECONNECT_S, led_s + settings.handover_timeout_s):
+                if not actor.is_held:
+                    self._warn_of_incomplete("it finds no leader and majority that could commit the stop")
                 return
             if now_s > began_s + settings.departure_timeout_s - settings.handover_timeout_s:
                 self._warn_of_incomplete(str(self._tracker.error or "time has run out; see the log of the leader"))
