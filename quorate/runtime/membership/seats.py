@@ -274,6 +274,10 @@ class Seats:
             return self.intent is not Intent.LEAVING
         if self._said(voter, Standing.STOPPING) and self._intent(voter) is not Intent.DRAINING:
             return False  # also after a notice to an earlier leader, which may have let it go
+        heard = self._census.latest.get(voter)
+        bound = self._actor.configuration.incarnations.get(voter)
+        if heard is not None and bound not in (None, heard.header.incarnation):
+            return False  # a replica with another disk has its name, and the port that answers
         return self._is_reachable(voter) and self._actor.has_acknowledged(voter)
 
     def _has_exited(self, voter: str) -> bool:
