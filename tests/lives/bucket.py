@@ -42,6 +42,7 @@ MOMENTS = {
 }
 
 MINUTE_S = 60
+ABSENT_TIMEOUTS = 15  # for which an operator may let replicas wait, so that they could act by themselves
 HARMLESS_TIMEOUTS = 5  # for which the bucket may delay a stop that must succeed
 
 
@@ -70,6 +71,9 @@ class Bucket(BucketPlatform):
         self._operator = Operator(self, service.rng.fork("operator"))
         self._gone = []  # the replicas that have stopped, whose disks may return
         self._fates = {}  # by purpose, that of the next such request
+        self._late_share = chance.pick((0, 0.1))  # of the moments, at which a late write arrives
+        self._absent_s = chance.pick((0,) * 7 + (ABSENT_TIMEOUTS,)) * service.timeout_s
+        self._unneeded_s = 0.0  # when the operator last had no reason to act
         self._undisturbed_s = 0.0  # since when nothing has kept the cluster from taking a backup
         self.settings["bucket_accept_loss"] = chance.happens(0.25)
         self.store.latency_us = chance.pick((2_000, 20_000, 20_000, 200_000))
@@ -119,9 +123,15 @@ class Bucket(BucketPlatform):
     # The step loop
 
     def steps(self):
+        if not self._has_bucket:
+            return []
         if self.service.plan.drawn[Bucket]:
             return [Step("membership", take) for take in (self._suffer_outage, self._disturb_upload, self._stay)]
         takes = (self._recreate,) * 12 + (self._restart_all,) * 3
+        if self.seats > 1:
+            takes += (self._stop_majority,)
+        if self.peers and self.seats > 1:
+            takes += (self._drop_bucket,) * 4
         if not self.peers:
             takes += (self._run_beside_hidden,)
         if self.service.plan.machine is First:
@@ -132,12 +142,25 @@ class Bucket(BucketPlatform):
         self._use_session()
 
     def check(self):
+        self.programs.check_eras()
         hosts = [site.host for site in self.service.deployed_sites]
         self.service.expect("S5", lambda: [lost for host in hosts if (lost := self.accounts.why_incomplete(host))])
 
     def finish(self):
         self._use_session()
         self.programs.await_write()
+
+    def epilogue(self):
+        """Stop all once more, which the cluster that the steps have left must be able to do."""
+        if self._has_bucket:
+            self.store.fault_share = 0
+            self.may_need_operator = True
+            self._stop_all()
+            self._wait_for_mark()
+
+    @property
+    def _has_bucket(self):
+        return self.settings.get("bucket") == URL
 
     def reconcile(self):
         service = self.service
@@ -148,7 +171,9 @@ class Bucket(BucketPlatform):
         super().reconcile()
         self._gone += [id for id in alive if id not in self.alive]
         self._check_is_saved()
-        if not (self.is_calm or self.accounts.is_complete) or not self.accounts.clusters:
+        if (self.is_calm or self.accounts.is_complete) and self.accounts.clusters:
+            self._unneeded_s = service.now_s()
+        elif service.now_s() >= self._unneeded_s + self._absent_s:
             self._operator.backup = self.accounts.backup
             is_quiet = self._strikes.are_over and not self._stopping and not self.store.fault_share
             self._operator.look(is_quiet=is_quiet)
@@ -178,7 +203,7 @@ class Bucket(BucketPlatform):
         if self.may_need_operator or self.store.delayed_s or not (self.is_calm and self.accounts.head):
             self._undisturbed_s = now_s
         since_s = self.accounts.unsaved_since_s
-        if since_s is not None and now_s > max(since_s, self._undisturbed_s) + MINUTE_S:
+        if since_s is not None and self._has_bucket and now_s > max(since_s, self._undisturbed_s) + MINUTE_S:
             raise InvariantError("M26", f"the bucket still lacks a write that was committed at {since_s:.1f} s")
 
     # What happens all the time
@@ -195,7 +220,8 @@ class Bucket(BucketPlatform):
             scheduler.next(self.programs.probe)
         for request in self.store.late:
             is_given_up = not request.worker.is_alive or self.service.now_s() > request.sent_s + TIMEOUT_S
-            if is_given_up and not moment.startswith(CHECK) and self._chance.happens(0.1):
+            share = 0.7 if moment == RESUME_COMMITTED else self._late_share
+            if is_given_up and not moment.startswith(CHECK) and self._chance.happens(share):
                 scheduler.next(partial(self.store.land_late, request))
 
     # Steps
@@ -231,7 +257,11 @@ class Bucket(BucketPlatform):
         ids = list(service.deployed)
         self.may_need_operator = True
         self._stop_all()
-        if rng.happens(0.7) and self._run_to_any("a stop", lambda: not self.alive, fate=Fate.LATE):
+        if rng.happens(0.3) and rng.strikes("bucket"):
+            self._fates[MARK] = Fate.LATE
+            self.run_to(f"{MARK} sent", lambda: not self.alive)
+            self._kill_all()
+        elif rng.happens(0.6) and self._run_to_any("a stop", lambda: not self.alive):
             self._kill_all()
         self.wait_stopped()
         if rng.happens(0.3):
@@ -240,6 +270,19 @@ class Bucket(BucketPlatform):
             self._bring_back(id)
         self._settle()
         service.seen["restarts of all replicas"] += 1
+
+    def _stop_majority(self):
+        """Replace all replicas but one, which cannot keep the cluster running, and whose programs live on."""
+        service = self.service
+        last, *others = self.rng.shuffle(service.deployed)
+        self.may_need_operator = True
+        if not self.peers:  # or it would get the only seat
+            service.network.partition([last], others)
+            self._linger(3)
+        self._stop_all(others)
+        self.wait_stopped()
+        service.heal()
+        self._start_again()
 
     def _disturb_upload(self):
         self.programs.probe()
@@ -328,6 +371,12 @@ class Bucket(BucketPlatform):
         self.programs.are_idle = False
         service.seen["idle minutes"] += 1
 
+    def _drop_bucket(self):
+        self.settings = self.settings | {"bucket": "off", "bucket_accept_loss": None}
+        self._restart_each()
+        self._settle()
+        self.service.seen["clusters that drop their bucket"] += 1
+
     def _deploy_refused_release(self):
         """Start a release that cannot take the state over, and roll it back."""
         service = self.service
@@ -347,11 +396,11 @@ class Bucket(BucketPlatform):
 
     # Moments, and what may happen at one
 
-    def _run_to_any(self, what, is_too_late=lambda: False, fate=None):
+    def _run_to_any(self, what, is_too_late=lambda: False):
         rng = self.rng
         moment = rng.pick(MOMENTS[what])
         purpose = moment.rpartition(" ")[0]
-        fate = fate or rng.pick((None, None, None, Fate.LATE, Fate.LATE, Fate.UNANSWERED))
+        fate = rng.pick((None, None, None, Fate.LATE, Fate.LATE, Fate.UNANSWERED))
         if fate and purpose in (UPLOAD, CLAIM, NAMING, MARK, HEIR, TAKEOVER, RESUMPTION) and rng.strikes("bucket"):
             self._fates[purpose] = fate
         if not self.run_to(moment, is_too_late):
@@ -387,7 +436,14 @@ class Bucket(BucketPlatform):
             for id in ids:
                 self.terminate(id, rng.pick((0.1, 2)), must_drain)
             return
-        pauses = rng.pick(((0,), (0,), (0, 0.003, 0.03), (0.03, 0.3), (0, 1.5)))
+        leader = service.cluster.leader()
+        if leader and leader.id in ids[1:] and rng.happens(0.4):  # the others are told while it hands over
+            ids.remove(leader.id)
+            self.delete(leader.id)
+            service.run(0.08 * rng.unit())
+            pauses = (0,)
+        else:
+            pauses = rng.pick(((0,), (0,), (0, 0.003, 0.03), (0.03, 0.3), (0, 1.5)))
         for id in ids[:-1]:
             self.delete(id)
             service.run(rng.pick(pauses) * service.timeout_s)

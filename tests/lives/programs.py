@@ -36,6 +36,7 @@ class Programs:
         self._rng = rng
         self._ledger = Ledger("replica")
         self._service.ledgers.append(self._ledger)
+        self._firsts = {}  # by worker: the era and the cluster of its first write
         self._sessions = {}  # by root: the only command of a session that its cluster has acknowledged
 
     @property
@@ -69,27 +70,24 @@ class Programs:
 
     async def _call(self, worker):
         service = self._service
-        succession = self._succession
-        core = worker.process.core
-        first = None  # the era of its first write, and the cluster that its host had then
         while worker.is_open:
             with suppress(QuorateError):
                 if self._may_send:
                     await self.write(worker)
-                    now = core.era, worker.site.host.node.configuration.cluster
-                    first = first or now
-                    if now[1] != first[1] and succession.is_one_line_since(first[1]):
-                        self._check_era(worker, first[0])
+                    self._firsts.setdefault(worker, (worker.process.core.era, _cluster_of(worker)))
             await worker.loop.sleep(worker.rng.unit() * PAUSE_TIMEOUTS * service.timeout_s * len(service.deployed))
 
-    def _check_era(self, worker, era):
-        if era.is_over:
-            raise InvariantError("M28", f"{worker} gives up its session and its leases for a continuation")
-        self._service.seen["programs that outlive their cluster"] += 1
+    def check_eras(self):
+        """Check that no program has taken a continuation for a restore."""
+        for worker, (era, cluster) in self._firsts.items():
+            if worker.is_open and _cluster_of(worker) != cluster and self._succession.is_one_line_since(cluster):
+                if era.is_over:
+                    raise InvariantError("M28", f"{worker} gives up its session and its leases for a continuation")
+                self._service.seen["programs that outlive their cluster"] += 1
 
     async def _job(self, worker, lead):
         if worker.site.holder is worker:  # so that its token is from the node's present cluster
-            self._succession.check_token(worker.site.host.node.configuration.cluster, lead.token)
+            self._succession.check_token(_cluster_of(worker), lead.token)
         await worker.jobs.wait(lead.lost.is_set)
 
     # Straight to the nodes
@@ -146,3 +144,7 @@ class Programs:
         if error is None and reply.outcome != APPLIED:
             raise InvariantError("M28", f"a command that its client repeats gets the answer {reply.outcome!r}")
         self._service.seen["sessions that survive a continuation"] += error is None and is_continued
+
+
+def _cluster_of(worker):
+    return worker.site.host.node.configuration.cluster

@@ -42,6 +42,7 @@ def test_lives_reach_every_kind_of_event():
         "requests that a displaced cluster serves",
         "refused releases",
         "clusters that add a bucket",
+        "clusters that drop their bucket",
         "outages that a cluster serves through",
         "idle minutes",
         "backups that are thinned out",

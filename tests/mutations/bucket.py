@@ -58,6 +58,18 @@ BUCKET = (
         ),
         ("custody", _IS_NOT_WITHDRAWN, "if head is None or head.cluster != claimant.cluster or head.is_complete:"),
     ),
+    _bug(
+        "a new leader trusts what it has read as a follower",
+        "custody",
+        "is_heir = self._relation is",
+        "is_heir = self._tracker.relation is",
+    ),
+    _bug(
+        "a notice of a stop outlives the restart",
+        "keeper",
+        "elif actor.is_held or self._seats.is_ending:",
+        "elif False:",
+    ),
     # Starting
     _bug("old disks serve without asking the bucket", "keeper", "\n        actor.set_cleared(False)\n", "\n"),
     _bug(
@@ -67,10 +79,4 @@ BUCKET = (
         "False",
     ),
     _bug("old disks never give way", "tracker", "if head.is_complete or not self.is_displaced:", "if False:"),
-    _bug(
-        "a cluster that has been continued takes the head back",
-        "head",
-        "if head.cluster == claimant.cluster:\n        return Relation.HOLDER",
-        "if head.root == claimant.root != head.heir != claimant.cluster:\n        return Relation.HOLDER",
-    ),
 )
