@@ -32,6 +32,7 @@ class NodeView:
     _clock: Clock
     _sessions: SessionMachine | None
     _replay: ReplayGuard | None
+    _frozen: tuple[int | None] | None = None  # `current_ms` as it was when the node came to be held
 
     def check_replayed(self) -> None:
         """Update `has_replayed`. Call this after each batch, until it is true."""
@@ -62,7 +63,12 @@ class NodeView:
     @property
     def current_ms(self) -> int | None:
         """When that was, for any thread. It counts a leader's latest contact only once `staleness_ms` has."""
-        return self._node.reads.current_ms
+        frozen = self._frozen
+        return self._node.reads.current_ms if frozen is None else frozen[0]
+
+    def follow_hold(self) -> None:
+        """Keep `current_ms` from advancing while the node is held, since another cluster may take writes then."""
+        self._frozen = (self._frozen or (self._node.reads.current_ms,)) if self._node.is_held() else None
 
     @property
     def accepted_ms(self) -> int | None:

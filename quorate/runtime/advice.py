@@ -78,6 +78,10 @@ NO_BACKUP = _AWAITS_COMMAND + (
     "it finds no cluster, and that of {url} has left no backup. If that cluster runs elsewhere or can return with its "
     "disks, use that. Otherwise run `quorate restore FILE` with a backup, or `quorate init --start-over`"
 )
+UNUSABLE_BACKUP = (
+    "it cannot start from {url}/{name}: {failure}. Restart it once that is fixed, or give the replicas an unused "
+    "prefix, and restore an earlier backup from `quorate backups {url}`"
+)
 STRANGER = "{url} belongs to another cluster; correct QUORATE_BUCKET, or give this cluster an unused prefix"
 DAMAGED_HEAD = (
     "it cannot use {url}: {error}. Set QUORATE_BUCKET to an unused prefix; if no member has data, then restore one of "

@@ -61,7 +61,7 @@ class SharingActor(RaftActor):
             self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
-        elif pause := self.why_paused(now):
+        elif (self.min_disks > 1 or self.node.is_held()) and (pause := self.why_paused(now)):
             # Clients of every version retry this kind of refusal.
             refusal = TransferInProgress.received(pause, {"target": self.node.id})
             proposal.settle(refusal, None, 0, len(proposal.commands))

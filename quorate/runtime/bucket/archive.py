@@ -28,6 +28,7 @@ class Archive:
         name = f"checks/{nonce:016x}"
         bucket = self._bucket
         await bucket.sizes(name)
+        await bucket.delete(name)  # first, or each attempt without that permission would leave an object
         first = await bucket.put(name, b"first")
         await bucket.put(name, b"second", first)
         await bucket.get(name)

@@ -49,6 +49,9 @@ class Backups:
         self._clean_index = 0  # up to which the log has no write that the newest backup lacks
         self._seen: tuple[Copy | None, float] = (None, 0.0)  # the newest backup, and when it was taken
         self._count = 0
+        # So that a write of the head can fail again and again without another upload:
+        self._unnamed: tuple[float, Copy | None] | None = None  # a regular backup, and when it began
+        self._uploaded: dict[tuple[int, bool], Copy] = {}  # the last one, by the applied index and `is_last`
 
     async def step(self) -> None:
         """Take a backup if one is due."""
@@ -61,12 +64,12 @@ class Backups:
         self._look_for_changes(newest)
         if claimant is None or tracker.relation is not Relation.HOLDER or tracker.fault or not self._is_due(newest):
             return
-        began_s = self._loop.now_s()
-        copy = await self.take(is_last=False)
-        if copy is None:
-            return
-        head = await tracker.change(lambda head: head and head.backed_up(claimant, copy))
-        if head is not None and head.backup == copy:
+        if self._unnamed is None:
+            self._unnamed = self._loop.now_s(), await self.take(is_last=False)
+        began_s, copy = self._unnamed
+        head = await tracker.change(lambda head: head and copy and head.backed_up(claimant, copy))
+        self._unnamed = None
+        if head is not None and copy is not None and head.backup == copy:
             self._seen = copy, began_s
             self.unsaved_since_s = began_s  # unless `_look_for_changes` finds none
             self._look_for_changes(copy)
@@ -75,10 +78,13 @@ class Backups:
                 await self._archive.thin(copy)
 
     async def take(self, *, is_last: bool) -> Copy | None:
-        """Upload a backup that has every write which was committed before this call, or raise `BucketError`.
+        """Upload a backup that has every entry which this member has applied, or raise `BucketError`.
 
         Return None instead if a stop or a resumption has come in between, so that it is not of the kind wanted.
         """
+        key = self._actor.log.applied_index, is_last
+        if key in self._uploaded:
+            return self._uploaded[key]
         taken_ms = self._wall.wall_ms()
         outcome = self._loop.future()
         self._supervisor.tell(Backup, outcome.answer)
@@ -92,6 +98,7 @@ class Backups:
             raise BucketError(f"the state cannot be backed up: {cause}") from error
         copy = Copy(self._actor.root, taken_ms, snapshot.index, len(file))
         await self._archive.upload(copy, file)
+        self._uploaded = {key: copy}
         logger.debug("uploaded the backup {}, of {:,} bytes", copy.name, len(file))
         return copy
 

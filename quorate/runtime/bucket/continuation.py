@@ -7,7 +7,7 @@ import math
 from quorate.actors.log import logger
 from quorate.raft.membership import Configuration
 from quorate.raft.quorum import majority
-from quorate.runtime.advice import AWAITS_BUCKET, INCOMPLETE, NO_BACKUP
+from quorate.runtime.advice import AWAITS_BUCKET, INCOMPLETE, NO_BACKUP, UNUSABLE_BACKUP
 from quorate.runtime.membership.census import Census, Heard
 from quorate.runtime.membership.charter import Lineage
 from quorate.runtime.membership.discovery import Discovery
@@ -31,6 +31,7 @@ LOSS_TIMEOUTS = 10  # before writes are given up
 RANK_TIMEOUTS = 1 / 8  # more, for each replica whose name sorts earlier: stores are slow to decide a race
 
 ASK_TIMEOUTS = 1 / 8
+MAX_DOUBLINGS = 6  # of the wait for an heir; all apply once this replica has itself failed to start
 HEIR_BYTES_PER_S = 5_000_000  # an heir gets more time for a large backup
 
 
@@ -82,7 +83,7 @@ class Continuation:
         if head.backup is None:
             return NO_BACKUP.format(url=url) + self._silence
         if failure := self._renewal.record.failure:
-            return f"it cannot start from {url}/{head.backup.name}: {failure}"
+            return UNUSABLE_BACKUP.format(url=url, name=head.backup.name, failure=failure)
         if not self._are_enough:
             return (
                 f"{AWAITS_BUCKET}{majority(self._settings.seats)} replicas must run to continue from {url}; start more"
@@ -206,7 +207,8 @@ class Continuation:
             return timeouts * self._timeout_s
         self._heirs.add(head.heir)
         heir_s = HEIR_TIMEOUTS * self._timeout_s + head.backup.size_bytes / HEIR_BYTES_PER_S
-        return max(timeouts * self._timeout_s, heir_s * float(1 << min(len(self._heirs) - 1, 6)))
+        doublings = MAX_DOUBLINGS if self._renewal.record.failure else min(len(self._heirs) - 1, MAX_DOUBLINGS)
+        return max(timeouts * self._timeout_s, heir_s * (1 << doublings))
 
     async def _start_from(self, seen: Head) -> None:
         """Become the heir, unless the head has changed, and have the member restarted from the backup."""

@@ -17,6 +17,7 @@ from .port import BucketUnreachable
 from .tracker import Tracker
 
 POLL_S = 0.005
+OUTAGE_S = 20.0  # for which a last stop waits for a bucket that fails, so that members exit within their grace period
 
 
 class Custody:
@@ -41,10 +42,14 @@ class Custody:
     @property
     def is_ending(self) -> bool:
         """Whether this member leads, and the voters that are stopping must wait for the last stop."""
+        return self._lacks_mark and not self.why_no_last_stop()
+
+    @property
+    def _lacks_mark(self) -> bool:
         actor = self._actor
         is_marked = self._marked == self._stop == (actor.term, actor.configuration.stop_index)
         is_heir = self._relation is Relation.HEIR  # the mark that it has found is still there
-        return self._seats.is_ending and not (is_marked or is_heir or self.why_no_last_stop())
+        return self._seats.is_ending and not (is_marked or is_heir)
 
     @property
     def is_behind(self) -> bool:
@@ -71,6 +76,8 @@ class Custody:
             return str(self._tracker.fault)
         if self._relation not in (None, Relation.HEIR) and not (self._holds or self._may_claim):
             return "the cluster does not hold the bucket"
+        if self._tracker.error is not None and self._loop.now_s() > self._stop_due_s + OUTAGE_S:
+            return str(self._tracker.error)
         return ""
 
     def why_waiting(self) -> str:
@@ -87,8 +94,8 @@ class Custody:
     async def step(self) -> None:
         actor = self._actor
         claimant = self._tracker.claimant
+        self.look()
         if actor.leader != self._settings.name or not actor.is_current or claimant is None or self._tracker.fault:
-            self._ending_s = self._drained_s = math.inf
             return
         term = actor.term
         if self._led[0] != term:
@@ -105,7 +112,8 @@ class Custody:
             await self._tracker.change(lambda head: head and head.inherited(claimant, stop_index))
         if not self._holds:
             return
-        if self._is_stop_due():
+        self.look()
+        if self.is_ending and self._loop.now_s() >= self._stop_due_s:
             await self._make_last_stop(claimant)
         elif actor.configuration.stop_index and actor.may_reconfigure and not self.why_waiting():
             await self._resume(claimant)
@@ -153,22 +161,28 @@ class Custody:
 
     # The last stop
 
-    def _is_stop_due(self) -> bool:
-        """Whether to stop now. Members that drain, and replicas that could take a seat, get a limited time."""
+    def look(self) -> None:
+        """Note when the last stop becomes necessary, and when all members have drained."""
         now_s = self._loop.now_s()
-        is_ending = self.is_ending
-        self._ending_s = min(self._ending_s, now_s) if is_ending else math.inf
-        self._drained_s = min(self._drained_s, now_s) if is_ending and not self._seats.is_draining else math.inf
+        is_needed = self._lacks_mark
+        self._ending_s = min(self._ending_s, now_s) if is_needed else math.inf
+        self._drained_s = min(self._drained_s, now_s) if is_needed and not self._seats.is_draining else math.inf
+
+    @property
+    def _stop_due_s(self) -> float:
+        """When to stop. Members that drain, and replicas that could take a seat, get a limited time."""
         if self._seats.has_successor:
             wait_s = self._settings.handover_timeout_s
         else:
             wait_s = 0.0 if self._seats.are_all_stopping else SHRINK_TIMEOUTS * self._timeout_s
-        return now_s >= min(self._drained_s + wait_s, self._ending_s + max(wait_s, self._settings.drain_timeout_s))
+        return min(self._drained_s + wait_s, self._ending_s + max(wait_s, self._settings.drain_timeout_s))
 
     async def _make_last_stop(self, claimant: Claimant) -> None:
         actor = self._actor
         term = actor.term
         if self._stop != (term, actor.configuration.stop_index):
+            if not actor.may_reconfigure:
+                return
             await self._claim(claimant)  # during an outage of the bucket, a stop would only keep the cluster down
             if not (self._holds and actor.may_reconfigure and self.is_ending):
                 return

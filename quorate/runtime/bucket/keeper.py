@@ -89,16 +89,17 @@ class Keeper:
     def look(self) -> None:
         """Call this after each report, which may be what a start or a stop is waiting for."""
         if self._is_custody_busy:
+            self._custody.look()
             self._wake_custody.set()
             self._ask_again()
         elif self._is_complete and not self._actor.hears_leader:
             self._wake_continuation.set()
 
     def _follow_role(self) -> None:
-        """A held leader also waits for entries to be committed or applied."""
         actor = self._actor
+        actor.follow_hold()
         if actor.leader == self._name and actor.is_held:
-            actor.signals.batch.add(self.look)
+            actor.signals.batch.add(self.look)  # it also waits for entries to be committed or applied
         else:
             actor.signals.batch.discard(self.look)
 

@@ -86,8 +86,10 @@ class S3Bucket:
         async def perform() -> None:
             try:
                 outcome.answer(None, await self._loop.in_thread(self._with_client, request))
-            except Exception as error:
+            except BucketError as error:
                 outcome.answer(error, None)
+            except Exception as error:
+                outcome.answer(BucketUnreachable(f"a request cannot begin ({type(error).__name__})"), None)
 
         stop = self._loop.spawn(perform)
         try:
