@@ -21,21 +21,21 @@ from quorate.runtime.errors import MissingLibrary
 from quorate.runtime.options import Unreadable, optional_bucket
 
 from .asking import UNAVAILABLE, fail
-from .offline import DAMAGED, UNUSABLE, Download, end, say
+from .offline import DAMAGED, UNUSABLE, end, say
 from .sizes import format_size
 
 NAME_PARTS = 3  # of a backup's name, below the prefix
 COLUMNS = ("", "time", "age", "size", "entry", "cluster", "URL")
 
 
-def download(url: str) -> Download:
-    """Return the backup at a URL or, for a prefix, the one that its head names. Exits on any failure."""
+def download(url: str) -> tuple[str, bytes]:
+    """Return the URL and the content of a backup; for a prefix, of the one that its head names. Exits on failure."""
     prefix, *parts = url.rsplit("/", NAME_PARTS)
     copy = Copy.named("/".join(parts), 0)
     prefix = _valid_prefix(prefix if copy else url)
     with _opened_archive(prefix) as archive:
         copy = copy or _named_by_head(archive, prefix)
-        return Download(f"{prefix}/{copy.name}", run(archive.download(copy)))
+        return f"{prefix}/{copy.name}", run(archive.download(copy))
 
 
 def list_backups(url: str, as_json: bool) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import json
 import os
 import signal
@@ -17,7 +16,7 @@ import click
 
 from quorate.actors.lists import parts
 from quorate.actors.machine import import_machine
-from quorate.actors.storage.backup_file import STREAM, BackupFile, DamagedBackup, FileIsThere, path_of
+from quorate.actors.storage.backup_file import BackupFile, DamagedBackup, FileIsThere
 from quorate.actors.storage.real_disk import DirectoryInUse, ReadableDirectory
 from quorate.actors.text import one_line
 from quorate.cli.options import PathType
@@ -157,19 +156,6 @@ def exit_on_error(source: Path, target: Path, damaged: int = DAMAGED) -> Iterato
         end(UNUSABLE, f"{place.parent if place.name.endswith(PART) else place}: {error.strerror or error}")
 
 
-@contextmanager
-def _exit_on_unusable_download(url: str) -> Iterator[None]:
-    """Handle the errors that `exit_on_error` would report under the name "-", as for any stream."""
-    try:
-        yield
-    except DamagedBackup as error:
-        end(DAMAGED, f"{url} is damaged at offset {error.offset}: {error.reason}; `quorate backups` lists others")
-    except NewerFormat as error:
-        end(UNUSABLE, _newer(url, error))
-    except ProgramTooOld as error:
-        end(UNUSABLE, f"{url}: {error}")
-
-
 def _newer(file: Path | str, error: NewerFormat) -> str:
     return str(NewerFormat(str(file), error.version, error.known))
 
@@ -230,38 +216,7 @@ def progress(what: str) -> Iterator[Callable[[int, int], Any]]:
         yield told
 
 
-# Backups: `-` for the standard streams, URLs for a bucket, and cleanup on signals.
-
-
-class Download(io.BytesIO):
-    """A backup from a bucket."""
-
-    def __init__(self, url: str, content: bytes) -> None:
-        super().__init__(content)
-        self.url = url
-
-
-@contextmanager
-def backup_input(name: str, target: Path | None = None) -> Iterator[Path | BinaryIO]:
-    """Yield the backup that an argument names; errors are handled as in `exit_on_error`."""
-    if not name.startswith("s3://"):
-        source = _local_input(name)
-        with exit_on_error(path_of(source), target or path_of(source)):
-            yield source
-        return
-    from .bucket_reading import download  # imported lazily: it is slow to load
-
-    downloaded = download(name)
-    with exit_on_error(STREAM, target or STREAM), _exit_on_unusable_download(downloaded.url):
-        yield downloaded
-
-
-def _local_input(name: str) -> Path | BinaryIO:
-    if name != "-":
-        return Path(name)
-    if sys.stdin is None or sys.stdin.isatty():
-        end(UNUSABLE, "standard input is a terminal or closed; pipe a backup into it, or name a file")
-    return sys.stdin.buffer
+# Backups: `-` for standard output, and cleanup on signals.
 
 
 @contextmanager

@@ -15,12 +15,12 @@ import click
 from quorate.actors.storage.bootstrap import restore, verify_backup
 
 from .asking import given_flags
+from .backup_input import backup_input
 from .live import LIVE_ONLY, require_replicas, start_cluster, with_live_options
 from .offline import (
     DIRECTORY,
     FILE_OR_DASH,
     GAP,
-    backup_input,
     clean_up_on_signals,
     machine_option,
     members_option,

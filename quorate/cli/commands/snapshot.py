@@ -19,13 +19,13 @@ from quorate.raft.storage.errors import DamagedStorage
 from quorate.raft.storage.identity import read_identity
 from quorate.raft.storage.snapshots import SnapshotFile
 
+from .backup_input import backup_input
 from .offline import (
     DAMAGED,
     DIRECTORY,
     FILE_OR_DASH,
     FORCE,
     UNUSABLE,
-    backup_input,
     backup_output,
     clean_up_on_signals,
     end,

@@ -27,7 +27,8 @@ from quorate.typed.packing import unpacker
 
 from .asking import USAGE, connected, fail, with_client_options
 from .backup import refuse_client_options
-from .offline import backup_input, machine_option
+from .backup_input import backup_input
+from .offline import machine_option
 from .saved_state import reloaded, split, store_as_json
 
 Factory = Callable[[], Any]

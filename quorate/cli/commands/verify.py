@@ -10,7 +10,8 @@ import click
 from quorate.actors.storage.bootstrap import verify_backup
 from quorate.cli.options import JSON
 
-from .offline import FILE_OR_DASH, Download, backup_input, machine_option, print_backup
+from .backup_input import Download, backup_input
+from .offline import FILE_OR_DASH, machine_option, print_backup
 
 
 @click.command("verify", short_help="Check a backup without restoring it.")
