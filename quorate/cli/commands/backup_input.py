@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import BinaryIO
 
 from quorate.actors.storage.backup_file import STREAM, DamagedBackup, path_of
+from quorate.raft.errors import ProgramTooOld
 from quorate.raft.storage.errors import NewerFormat
 
-from .offline import DAMAGED, UNUSABLE, end, exit_on_error
+from .offline import DAMAGED, UNUSABLE, end, exit_on_error, explain_newer
 
 
 class Download(io.BytesIO):
@@ -54,6 +55,6 @@ def _exit_on_unusable_download(url: str) -> Iterator[None]:
     except DamagedBackup as error:
         end(DAMAGED, f"{url} is damaged at offset {error.offset}: {error.reason}; `quorate backups` lists others")
     except NewerFormat as error:
-        end(UNUSABLE, _newer(url, error))
+        end(UNUSABLE, explain_newer(url, error))
     except ProgramTooOld as error:
         end(UNUSABLE, f"{url}: {error}")

@@ -116,7 +116,7 @@ def exit_on_read_error(directory: Path) -> Iterator[None]:
     except DamagedStorage as error:
         end(DAMAGED, f"{directory}: {error}")
     except NewerFormat as error:
-        end(UNUSABLE, _newer(directory / error.file, error))
+        end(UNUSABLE, explain_newer(directory / error.file, error))
     except (ProgramTooOld, WrongOwner) as error:
         end(UNUSABLE, f"{directory}: {error}")
     except (NoDataDirectory, FileNotFoundError, NotADirectoryError) as error:
@@ -139,7 +139,7 @@ def exit_on_error(source: Path, target: Path, damaged: int = DAMAGED) -> Iterato
     except DamagedStorage as error:
         end(damaged, f"{source}: {error}")
     except NewerFormat as error:
-        end(UNUSABLE, _newer(source if source.name == error.file else source / error.file, error))
+        end(UNUSABLE, explain_newer(source if source.name == error.file else source / error.file, error))
     except ProgramTooOld as error:
         end(UNUSABLE, f"{source}: {error}")
     except FatalError as error:  # the stored data is inconsistent
@@ -156,7 +156,7 @@ def exit_on_error(source: Path, target: Path, damaged: int = DAMAGED) -> Iterato
         end(UNUSABLE, f"{place.parent if place.name.endswith(PART) else place}: {error.strerror or error}")
 
 
-def _newer(file: Path | str, error: NewerFormat) -> str:
+def explain_newer(file: Path | str, error: NewerFormat) -> str:
     return str(NewerFormat(str(file), error.version, error.known))
 
 
