@@ -285,6 +285,9 @@ class Founding:
         restarting = [address for address in missing if address in silent]
         if restarting and self._loop.now_s() + self._settle_s < self._until_s:
             return f"an earlier command may still be starting a cluster at {', '.join(restarting)}"
+        is_growing = self._loop.now_s() < self._grown_s + self._settle_s
+        if goal is Goal.RECOVER and is_growing and not any(each.has_data for each in replicas.values()):
+            return "no replica with data has answered so far"  # a partial lookup may have left it out
         return _why_not_recover(replicas) if goal is Goal.RECOVER else _why_not_start(goal, replicas, name)
 
     # Steps 2 and 3
