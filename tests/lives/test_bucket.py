@@ -141,6 +141,21 @@ def test_mark_that_arrives_after_the_resumption_fails(platform):
 
 
 @pytest.mark.contract("M27", "M28")
+def test_leader_does_not_resume_for_empty_peers_under_the_names_of_its_voters(platform):
+    platform.use_peers()
+    start(platform, 3)
+    others = [id for id in platform.peers if id != platform.service.cluster.leader().id]
+    for id in others:
+        platform.delete(id)
+    platform.wait_stopped()
+    for id in others:
+        platform.service.sites[id].lose_disk()
+        platform.create(id)
+
+    check_serves(platform, CONTINUATION)
+
+
+@pytest.mark.contract("M27", "M28")
 @pytest.mark.parametrize("platform", [TypedPlatform], indirect=True)
 def test_refused_release_leaves_the_mark_and_the_rollback_comes_back(platform):
     start_and_stop(platform)
