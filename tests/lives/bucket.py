@@ -242,6 +242,8 @@ class Bucket(BucketPlatform):
 
     def _start_again(self):
         rng = self.rng
+        if rng.strikes("bucket", 0.4):
+            self._fates[TAKEOVER] = Fate.SLOW  # so that the others join an heir that does not hold the bucket yet
         for _ in range(rng.pick((0, 0, 1, 1, 1, 2))):
             what = self._scale_up()
             if not self._run_to_any(what, lambda: not self.why_unsettled()):
@@ -437,10 +439,10 @@ class Bucket(BucketPlatform):
                 self.terminate(id, rng.pick((0.1, 2)), must_drain)
             return
         leader = service.cluster.leader()
-        if leader and leader.id in ids[1:] and rng.happens(0.4):  # the others are told while it hands over
+        if leader and leader.id in ids and len(ids) > 1 and rng.happens(0.5):  # the others are told while it hands over
             ids.remove(leader.id)
             self.delete(leader.id)
-            service.run(0.08 * rng.unit())
+            service.run(rng.pick((0.002, 0.01, 0.05)) * rng.unit())
             pauses = (0,)
         else:
             pauses = rng.pick(((0,), (0,), (0, 0.003, 0.03), (0.03, 0.3), (0, 1.5)))
