@@ -30,7 +30,7 @@ def post_worker_init(worker):
     member.wait_until_ready(600)
     open(f"ready-{worker.pid}", "w").close()
 """
-WORK_S = {"request": 3, "job": 8}  # after SIGTERM; requests get five seconds, and jobs their grace period
+WORK_S = {"request": 6.5, "job": 10}  # after SIGTERM; requests get 8 s, and jobs their grace period of 15 s
 
 
 @pytest.mark.parametrize("work", ["request", "job"])
