@@ -43,7 +43,7 @@ BUCKET = (
         _RANDOM,
     ),
     _bug("voters leave before the mark", "keeper", " and not self._custody.is_ending\n", "\n"),
-    _bug("the last stop cuts requests off", "custody", "is_ending and not self._seats.is_draining", "is_ending"),
+    _bug("the last stop cuts requests off", "custody", " and not self._seats.is_draining", ""),
     _of_edits(
         "a cluster resumes without changing the head",
         ("custody", _WITHDRAW, "head = await self._tracker.read()"),
