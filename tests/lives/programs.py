@@ -75,7 +75,8 @@ class Programs:
                 if self._may_send:
                     await self.write(worker)
                     self._firsts.setdefault(worker, (worker.process.core.era, _cluster_of(worker)))
-            await worker.loop.sleep(worker.rng.unit() * PAUSE_TIMEOUTS * service.timeout_s * len(service.deployed))
+            replicas = max(1, len(service.deployed))  # none is deployed while all drain
+            await worker.loop.sleep(worker.rng.unit() * PAUSE_TIMEOUTS * service.timeout_s * replicas)
 
     def check_eras(self):
         """Check that no program has taken a continuation for a restore."""
