@@ -44,6 +44,7 @@ class Accounts:
         is_first = source is None and not holders
         wanted = [_ASKED_BY[source], *[INIT] * is_first]
         unused = [each for each in self._commands.started if each.dns is self._dns and each not in self._used]
+        unused.sort(key=lambda each: each.error is not None)  # one that has failed has rarely started a cluster
         command = next((each for each in unused if each.words in wanted and each.is_confirmed), None)
         if command is not None:
             self._used.append(command)

@@ -80,13 +80,13 @@ class ElectionRules:
             elif message.commit <= node.log.readable_index and node.now >= self._regained_ms + self._timeout_ms:
                 self._require(node.staleness_ms(node.now) == 0, "L5", "has applied everything, but counts as stale")
 
-    def on_member_down(self, message: MemberDown) -> None:
+    def on_member_down(self, message: MemberDown, step: Step) -> None:
         role = self._node.role
         if type(role) is Follower and role.leader == message.member:
             self.sticky_ms = self._heard_ms + 2 * self._node.config.heartbeat_interval_ms
             self._require(not role.hears_leader(self.sticky_ms), "E13", "keeps waiting for a leader that has exited")
         else:
-            self._require(self._step.changed_nothing(), "E13", "reacts to the exit of a member that is not its leader")
+            self._require(step.changed_nothing(), "E13", "reacts to the exit of a member that is not its leader")
 
     def is_quiescent(self) -> bool:
         """Whether the node is a follower that would wait longer than an election timeout for its leader."""

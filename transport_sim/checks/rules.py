@@ -98,12 +98,14 @@ class Rules:
             self._leader.succession.follow_transfer()  # the host's program may have begun one between two batches
         if kind not in _MESSAGES:
             queued = len(self._node.outbox.messages)
+            # The member may have appended a stop since the last step.
+            fresh_step = Step(self._node) if kind is MemberDown else step
             receive(message)
             self._has_new_reads = self._node.reads.are_fresh
             if kind is Persisted:
                 self._check_released(queued)
             elif kind is MemberDown:
-                self._elections.on_member_down(message)
+                self._elections.on_member_down(message, fresh_step)
             elif kind is TransferLeadership and message.target is None and self._leader and not self._has_rollouts:
                 self._leader.succession.check_choice()
         elif self._admit(message, receive):

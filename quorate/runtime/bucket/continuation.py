@@ -206,7 +206,9 @@ class Continuation:
         if not head.heir:
             return timeouts * self._timeout_s
         self._heirs.add(head.heir)
-        heir_s = HEIR_TIMEOUTS * self._timeout_s + head.backup.size_bytes / HEIR_BYTES_PER_S
+        # A short election timeout does not make a start any faster.
+        heir_s = max(HEIR_TIMEOUTS * self._timeout_s, self._settings.stop_timeout_ms / 1000)
+        heir_s += head.backup.size_bytes / HEIR_BYTES_PER_S
         doublings = MAX_DOUBLINGS if self._renewal.record.failure else min(len(self._heirs) - 1, MAX_DOUBLINGS)
         return max(timeouts * self._timeout_s, heir_s * (1 << doublings))
 
