@@ -64,7 +64,7 @@ class MemoryFiles:
     async def receive_backup(self, offset: int, chunk: bytes) -> None:
         raise OSError("this member has no directory")
 
-    def renew(self, incarnation: int, source: Source, address: str) -> None:
+    def renew(self, incarnation: int, source: Source, address: str, cluster: int) -> None:
         if source is not Source.NOTHING:
             raise RenewalFailed("this member has no directory")
 

@@ -184,7 +184,7 @@ class Custody:
             if not actor.may_reconfigure:
                 return
             await self._claim(claimant)  # during an outage of the bucket, a stop would only keep the cluster down
-            if not (self._holds and actor.may_reconfigure and self.is_ending):
+            if not (self._holds and self._actor.may_reconfigure and self.is_ending):
                 return
             actor.set_stopped(True)
             term = actor.term
