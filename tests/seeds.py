@@ -28,7 +28,7 @@ MIXES = (
     ("workers deploys lives", PROGRAMS),
     ("workers apps increments", ""),
     ("releases", PROGRAMS),
-    ("workers rentals apps", ""),
+    ("bucket", ""),
 )
 TYPED_MIXES = ("deploys", "releases", "workers rentals", "deploys", "workers releases", "workers rentals apps")
 TYPED_STRIDE = 40  # any 40 consecutive cluster runs have each focus, and so some with a typed machine
