@@ -297,9 +297,9 @@ class Configuration:
             at = end
             if len(texts) > 4 + 5 * MAX_MEMBERS:
                 raise ValueError("there are too many members")
-        level = _take_labelled(texts, _LEVEL, BASE_LEVEL)
-        root = _take_labelled(texts, _ROOT, 0)
-        stop_index = _take_labelled(texts, _STOP, 0)
+        numbers = []  # the level, the root and the stop
+        for label, default in ((_LEVEL, BASE_LEVEL), (_ROOT, 0), (_STOP, 0)):
+            numbers.append(int(texts.pop(0)[len(label) :]) if texts[0].startswith(label) else default)
         parts: "dict[str, list[str]]" = {"v": [], "o": [], "l": [], "w": []}
         incarnations = {}
         priorities = {}
@@ -317,10 +317,7 @@ class Configuration:
             if texts[i + 4]:
                 addresses[member] = texts[i + 4]
         ids = [tuple(parts[letter]) for letter in "volw"]
-        cluster = int(texts[0])
-        return cls(
-            ids[0], ids[1], ids[2], ids[3], addresses, incarnations, priorities, cluster, level, root, stop_index
-        )
+        return cls(ids[0], ids[1], ids[2], ids[3], addresses, incarnations, priorities, int(texts[0]), *numbers)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Configuration) and self._key() == other._key()
@@ -412,10 +409,6 @@ class Configurations:
         """Discard the configurations that were already superseded at `index`."""
         while len(self._known) > 1 and self._known[1][0] <= index:
             self._known.pop(0)
-
-
-def _take_labelled(texts: "list[str]", label: str, default: int) -> int:
-    return int(texts.pop(0)[len(label) :]) if texts[0].startswith(label) else default
 
 
 def _level_in_front(data: bytes) -> int:

@@ -59,9 +59,10 @@ class SharingActor(RaftActor):
     def _propose(self, proposal: "Propose | ProposeAll", now: int) -> None:
         if self._proposals_term != self.node.term and not (self._held or self._must_hold(now)):
             self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
+        may_be_paused = self.min_disks > 1 or not self.node.is_cleared or self.node.configuration.stop_index
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
-        elif (self.min_disks > 1 or self.node.is_held()) and (pause := self.why_paused(now)):
+        elif may_be_paused and (pause := self.why_paused(now)):
             # Clients of every version retry this kind of refusal.
             refusal = TransferInProgress.received(pause, {"target": self.node.id})
             proposal.settle(refusal, None, 0, len(proposal.commands))

@@ -81,6 +81,8 @@ def test_member_that_restarts_at_level_1_makes_calls_jobs_and_ticks_wait(tmp_pat
     with running(create(tmp_path, 3, Flags, peers=peers)) as members:
         members[0].put("n", "1", timeout=T)
         until(lambda: runtime_of(members[0]).actor.feature_level >= 7)
+        for member in members[1:]:
+            member.close()  # first, or n1 might acknowledge an entry that the copy lacks
         # A close would take a snapshot.
         shutil.copytree(tmp_path / "n1", tmp_path / "killed", ignore=shutil.ignore_patterns("socket"))
     shutil.rmtree(tmp_path / "n1")
