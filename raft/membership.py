@@ -297,9 +297,10 @@ class Configuration:
             at = end
             if len(texts) > 4 + 5 * MAX_MEMBERS:
                 raise ValueError("there are too many members")
-        numbers = []  # the level, the root and the stop
-        for label, default in ((_LEVEL, BASE_LEVEL), (_ROOT, 0), (_STOP, 0)):
-            numbers.append(int(texts.pop(0)[len(label) :]) if texts[0].startswith(label) else default)
+        numbers = [BASE_LEVEL, 0, 0]  # the level, the root and the stop
+        for at, label in enumerate((_LEVEL, _ROOT, _STOP)):
+            if texts[0].startswith(label):
+                numbers[at] = int(texts.pop(0)[len(label) :])
         parts: "dict[str, list[str]]" = {"v": [], "o": [], "l": [], "w": []}
         incarnations = {}
         priorities = {}

@@ -73,11 +73,6 @@ class Reconfiguration:
         self._final_index = 0  # the entry that completes the current change, once it is in the log
         self._handed_over = False  # whether a leader that is being removed has tried to transfer leadership
 
-    @property
-    def is_busy(self) -> bool:
-        """Whether a change has entries left to append."""
-        return self._target is not None or self._leader.node.configuration.joint
-
     def begin(self, changes: "list[Change]", ticket: int, now: int) -> None:
         """Begin a change; the ticket is answered when it ends.
 

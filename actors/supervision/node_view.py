@@ -164,7 +164,7 @@ class NodeView:
         """Whether this node leads, has committed in its term, and has no change in progress (contract M2)."""
         node = self._node
         leader = node.leading
-        if leader is None or node.transfer is not None or leader.reconfiguration.is_busy:
+        if leader is None or node.transfer is not None or leader.reconfiguration.ticket or node.configuration.joint:
             return False
         return node.log.commit_index >= max(leader.first_index, node.log.configurations.newest_index)
 
