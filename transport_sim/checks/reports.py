@@ -147,8 +147,6 @@ class Reports:
         due.append(node.now if node.log.has_committed or reads.can_serve or bool(node.outbox.messages) else None)
         log_timer = host.actor and host.actor.behaviour._log_timer
         due.append(log_timer._deadline if log_timer else None)
-        if due[-1] is not None and due[-1] <= node.now and node.is_held():
-            due[-1] = node.now + node.config.heartbeat_interval_ms  # its command would only be refused
         due.append(node.now if host.replay and host.replay.typed.checksums.unreported else None)
         if host.actor and isinstance(behaviour := host.actor.behaviour, TypedActor) and behaviour.work.is_busy:
             due.append(behaviour.work.due_ms)
