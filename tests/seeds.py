@@ -26,7 +26,7 @@ MIXES = (
     ("workers calls schedules", f"{PROGRAMS} releases"),
     ("workers untyped calls jobs guests", "leases"),
     ("workers deploys lives", PROGRAMS),
-    ("workers apps increments", ""),
+    ("workers apps increments", "rentals"),
     ("releases", PROGRAMS),
     ("bucket", ""),
 )
