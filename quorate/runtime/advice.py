@@ -78,9 +78,12 @@ NO_BACKUP = _AWAITS_COMMAND + (
     "it finds no cluster, and that of {url} has left no backup. If that cluster runs elsewhere or can return with its "
     "disks, use that. Otherwise run `quorate restore FILE` with a backup, or `quorate init --start-over`"
 )
-UNUSABLE_BACKUP = (
+UNUSABLE_BACKUP = AWAITS_BUCKET + (
     "it cannot start from {url}/{name}: {failure}. Restart it once that is fixed, or give the replicas an unused "
     "prefix, and restore an earlier backup from `quorate backups {url}`"
+)
+MAY_NOT_CONTINUE = AWAITS_BUCKET + (
+    "the cluster has stopped, and {url} has its complete backup. To continue from that, unset QUORATE_JOIN"
 )
 STRANGER = "{url} belongs to another cluster; correct QUORATE_BUCKET, or give this cluster an unused prefix"
 DAMAGED_HEAD = (

@@ -434,7 +434,8 @@ OPTIONS = (
         "What a member with an empty directory does. With auto: bootstrap a cluster only if all of --peers answer that "
         "they are empty, and otherwise join theirs. With false: bootstrap with a majority of --peers. With true, or "
         "without a value: never bootstrap, but wait to be added. With --discover, replicas wait for quorate init "
-        "unless you set auto explicitly.",
+        "unless you set auto explicitly. With --bucket, a new cluster always needs quorate init, and false counts as "
+        "auto.",
     ),
     Option(
         "remove-absent-after-ms",

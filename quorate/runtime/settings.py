@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from quorate.actors.errors import ReplayDiffers, SchemaDiffers
 from quorate.actors.paths import trimmed
-from quorate.actors.storage.policy import SyncPolicy
+from quorate.actors.storage.policy import NEVER, SyncPolicy
 from quorate.actors.variables import unexpanded, unexpanded_in_path, without_variable
 from quorate.raft.config import Config
 from quorate.raft.errors import InvalidConfig, MachineDiffers
@@ -346,6 +346,8 @@ def _check(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
     _check_names(values, given)
     _check_boards(values, given)
     _check_replicas(values, given, has_secret)
+    if values["bucket"] and values["sync"] is NEVER:
+        raise _conflict(given, "bucket", "sync", "unset sync, since with never a member cannot start from a backup")
     peers = values["peers"]
     may_be_unlisted = values["join"] == AUTO and given["join"].source != DEFAULT  # by default, it is a mistyped name
     if peers and values["name"] not in peers and not (may_be_unlisted and values["advertise"]):
@@ -387,26 +389,26 @@ def _check_names(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:
             raise InvalidSetting(name, text, without_variable(found), source)
 
 
+def _conflict(given: Mapping[str, Given], one: str, other: str, remedy: str) -> ConflictingSettings:
+    problem = f"{one} ({given[one].source}) does not work with {other} ({given[other].source}); {remedy}"
+    return ConflictingSettings((one, other), problem)
+
+
 def _check_replicas(values: Mapping[str, Any], given: Mapping[str, Given], has_secret: bool) -> None:
     """Check the settings of replicas that come and go."""
-
-    def conflict(one: str, other: str, remedy: str) -> ConflictingSettings:
-        problem = f"{one} ({given[one].source}) does not work with {other} ({given[other].source}); {remedy}"
-        return ConflictingSettings((one, other), problem)
-
     if values["discover"] is not None:
         if not values["replicas"]:
             raise MissingSetting("replicas", "the number of voters, usually 3, without which discover cannot bootstrap")
         if values["peers"]:
-            raise conflict("discover", "peers", "keep one")
+            raise _conflict(given, "discover", "peers", "keep one")
         if values["key_file"] is not None and not has_secret:
-            raise conflict("discover", "key-file", "give all replicas one secret, in QUORATE_SECRET")
+            raise _conflict(given, "discover", "key-file", "give all replicas one secret, in QUORATE_SECRET")
     if values["replicas"]:
         if not values["join"]:
-            raise conflict("replicas", "join", "unset join, since replicas join by themselves")
+            raise _conflict(given, "replicas", "join", "unset join, since replicas join by themselves")
         for name in ("witness", "witnesses"):
             if values[name]:
-                raise conflict("replicas", name, "keep one, since any replica may have to take any seat")
+                raise _conflict(given, "replicas", name, "keep one, since any replica may have to take any seat")
 
 
 def _check_boards(values: Mapping[str, Any], given: Mapping[str, Given]) -> None:

@@ -319,6 +319,7 @@ def test_missing_required_option_is_reported(option):
         ({"allow_list": "l"}, ("allow-list", "key-file")),
         ({"listen_udp": "0.0.0.0:7400"}, ("listen-udp", "board-keys")),
         ({"board_keys": "k"}, ("board-keys", "listen-udp")),
+        ({"bucket": "s3://a", "sync": "never"}, ("bucket", "sync")),
         ({"peers": "n1=h:1,b=udp://h:1"}, ("listen-udp", "board-keys")),
     ],
 )

@@ -51,7 +51,10 @@ class Operator:
             return
         if self._careful is not None and self._careful.changes == platform.changes:
             command = self._careful.command
-            if command.error is not None:
+            if command.words == RECOVER and "the newest backup has writes" in str(command.error):
+                self._careful = _Attempt(platform.command(RESTORE, self.backup), platform.changes)
+                service.seen["recoveries that are refused for a newer backup"] += 1
+            elif command.error is not None:
                 raise InvariantError("M25", f"every replica has named {command}, which fails: {command.error}")
             return
         named = self._named()

@@ -2,11 +2,12 @@
 
 import pytest
 
+from quorate.runtime.advice import awaits_operator
 from quorate.runtime.bucket.backups import INTERVAL_S
 from tests.lives.bucket import MOMENTS, Bucket
 from tests.lives.bucket_platform import MARK, RESUMPTION, BucketPlatform
-from tests.lives.commands import INIT, RESTORE
-from tests.lives.scripts import finish, run, scripted, start
+from tests.lives.commands import INIT, RECOVER, RESTORE
+from tests.lives.scripts import finish, follower, run, scripted, start
 from tests.lives.succession import BACKUPS, CONTINUATION, HEAD, SETTING, URL
 from tests.service.object_store import Fate, Outage
 from tests.support.seeds import reach_all
@@ -186,8 +187,24 @@ def test_replicas_wait_after_a_kill_and_name_the_command_that_accepts_the_loss(p
     check_serves(platform, RESTORE)
 
 
+@pytest.mark.contract("M25", "M28")
+def test_recovery_from_a_disk_that_is_older_than_the_backup_is_refused(platform):
+    start(platform, 3)
+    outdated = follower(platform)
+    platform.kill(outdated)
+    write(platform)
+    run(platform, INTERVAL_S)
+    kill_all(platform)
+    create(platform, (outdated, None, None))
+    run(platform, 3)
+
+    assert finish(platform, RECOVER).endswith(f"run `quorate restore {URL}`")
+    assert not finish(platform, RESTORE, platform.accounts.backup)
+    check_serves(platform, RESTORE)
+
+
 @pytest.mark.contract("M28")
-def test_damaged_backup_starts_no_cluster_and_an_intact_one_then_does(platform):
+def test_damaged_backup_starts_no_cluster_and_a_restart_after_its_repair_does_at_once(platform):
     start_and_stop(platform)
     objects = platform.store.objects(URL)
     name = platform.accounts.head["backup"]["name"]
@@ -195,10 +212,54 @@ def test_damaged_backup_starts_no_cluster_and_an_intact_one_then_does(platform):
     objects[name] = intact[:-40] + bytes([intact[-40] ^ 1]) + intact[-39:]
     ids = create(platform)
 
-    platform.wait(lambda: "is damaged" not in str(platform.unready(ids)) and "no replica reports the damage")
+    platform.wait(lambda: str(platform.unready(ids)).count("is damaged") < 3 and "a replica has not tried the backup")
 
+    assert all(map(awaits_operator, platform.unready(ids).values()))
     assert len(platform.accounts.clusters) == 1
     objects[name] = intact
+    create(platform, stop_all(platform))
+    run(platform, 10)
+    assert not platform.unready(ids)
+    check_serves(platform, CONTINUATION)
+
+
+@pytest.mark.contract("M28")
+def test_missing_backup_starts_no_cluster_and_an_earlier_one_does_under_an_unused_prefix(platform):
+    start(platform, 3)
+    run(platform, 3)
+    earlier = platform.accounts.backup
+    write(platform)
+    stop_all(platform)
+    del platform.store.objects(URL)[platform.accounts.head["backup"]["name"]]
+    ids = create(platform)
+
+    platform.wait(
+        lambda: "is missing. Set QUORATE_BUCKET to an unused" not in str(platform.unready(ids)) and "no advice"
+    )
+
+    stop_all(platform)
+    platform.settings["bucket"] = OTHER_URL
+    ids = create(platform)
+    assert not finish(platform, RESTORE, earlier)
+    platform.wait_ready(*ids)
+
+
+@pytest.mark.contract("M28")
+def test_members_that_wait_to_be_added_say_how_to_continue(platform):
+    platform.use_peers()
+    ids = start_and_stop(platform)
+    sites = [platform.service.sites[id] for id in ids]
+    for site in sites:
+        site.lose_disk()
+        site.join = True
+    create(platform, ids)
+    check_all_wait(platform, "To continue from that, unset QUORATE_JOIN")
+    stop_all(platform)
+
+    for site in sites:
+        site.join = None
+    create(platform, ids)
+
     check_serves(platform, CONTINUATION)
 
 

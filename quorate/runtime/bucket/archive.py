@@ -17,6 +17,10 @@ KEPT = ((1, 10), (HOUR_MS, 48), (24 * HOUR_MS, 30))
 """Periods in milliseconds, and for how many of the most recent ones that have backups the last backup is kept."""
 
 
+class MissingBackup(BucketError):
+    """There is no object for a backup."""
+
+
 class Archive:
     """Each method raises a `BucketError`."""
 
@@ -72,7 +76,7 @@ class Archive:
     async def download(self, copy: Copy) -> bytes:
         stored = await self._bucket.get(copy.name)
         if stored is None:
-            raise BucketError(f"its backup {copy.name} is missing")
+            raise MissingBackup(f"its backup {copy.name} is missing")
         return stored.data
 
     async def thin(self, named: Copy) -> None:

@@ -7,7 +7,7 @@ import math
 from quorate.actors.log import logger
 from quorate.raft.membership import Configuration
 from quorate.raft.quorum import majority
-from quorate.runtime.advice import AWAITS_BUCKET, INCOMPLETE, NO_BACKUP, UNUSABLE_BACKUP
+from quorate.runtime.advice import AWAITS_BUCKET, INCOMPLETE, MAY_NOT_CONTINUE, NO_BACKUP, UNUSABLE_BACKUP
 from quorate.runtime.membership.census import Census, Heard
 from quorate.runtime.membership.charter import Lineage
 from quorate.runtime.membership.discovery import Discovery
@@ -75,8 +75,11 @@ class Continuation:
         """What the bucket keeps this member waiting for, or "" if it has no part in that."""
         head = self._tracker.head
         url = self._settings.bucket
-        if head is None or self._has_leader or not self._may_start(head):
+        if head is None or self._has_leader:
             return ""
+        if not self._may_start(head):
+            is_added_by_hand = self._settings.join is True and not self._clusters
+            return MAY_NOT_CONTINUE.format(url=url) if head.is_complete and is_added_by_hand else ""
         if not head.is_complete and not self._settings.bucket_accept_loss and head.backup is not None:
             age = _in_words(max(0, self._wall.wall_ms() - head.backup.taken_ms) // 1000)
             return INCOMPLETE.format(url=url, age=age) + self._silence

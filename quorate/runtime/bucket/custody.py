@@ -86,7 +86,7 @@ class Custody:
         if actor.configuration.stop_index and not actor.has_code_in_force:
             return "a leader whose release has taken the state over"
         if self._is_new and len(actor.configuration.voters) < majority(self._settings.seats):
-            return f"{majority(self._settings.seats)} voters; start more members"
+            return f"{majority(self._settings.seats)} voters; start more members, without QUORATE_JOIN"
         if actor.configuration.stop_index and not self._seats.has_staying_majority:
             return "a majority of the voters that is not stopping"
         return ""

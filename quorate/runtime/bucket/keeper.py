@@ -19,7 +19,7 @@ from quorate.runtime.membership.seats import Intent, Seats
 from quorate.runtime.ports import Ports
 from quorate.transport_zmq.wire.reports import BucketNews, Standing
 
-from .archive import Archive
+from .archive import Archive, MissingBackup
 from .backups import Backups
 from .continuation import Continuation
 from .custody import Custody
@@ -135,7 +135,7 @@ class Keeper:
         url = self._settings.bucket
         is_needed = actor.is_held and (actor.leader == self._name or not actor.hears_leader)
         error = tracker.fault or (tracker.error if is_needed else None)
-        if isinstance(error, DamagedHead):
+        if isinstance(error, DamagedHead | MissingBackup):
             return DAMAGED_HEAD.format(url=url, error=error)
         if error is not None and not isinstance(error, BucketUnreachable):
             return f"it cannot use {url}: {error}"
@@ -162,7 +162,8 @@ class Keeper:
         error = tracker.fault or tracker.error
         problem = "" if error is None and tracker.has_read else str(error or UNCHECKED)
         ids = () if head is None else tuple(filter(None, (head.charter, head.cluster, head.root, head.heir)))
-        return Holding(str(self._settings.bucket), ids, problem)
+        backup_index = 0 if head is None or head.backup is None else head.backup.index
+        return Holding(str(self._settings.bucket), ids, problem, backup_index)
 
     def facts(self) -> dict[str, Any]:
         """Return the bucket's part of the member's status."""

@@ -106,6 +106,9 @@ def carry_out_order(directory: Directory) -> None:
     record = Record.decode(file.read())
     order = record.order
     if order is None:
+        # A restart may have removed the cause of a failure. But that of a command shows that its pledge has ended.
+        if record.failure and record.pledge.charter == record.lineage.charter:
+            file.write_now(record._replace(failure="").encode())
         return
     try:
         directory.renew(order.incarnation, order.source, order.address, order.lineage.cluster)

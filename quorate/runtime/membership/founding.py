@@ -462,6 +462,13 @@ def _why_not_recover(replicas: dict[str, Description]) -> str:
         )
     if _has_majority(survivor, {each.incarnation for each in replicas.values()}):
         return "a majority of the voters answers, so they need no recovery; if they elect no leader, see their logs"
+    _, last_index = survivor.log
+    for bucket in (each.bucket for each in replicas.values()):
+        if last_index < bucket.backup_index and {*survivor.clusters[:2]} & {*bucket.ids}:
+            raise FoundingFailed(
+                f"nothing was changed: the newest backup has writes that every survivor lacks; run `quorate restore "
+                f"{bucket.url}`"
+            )
     return ""
 
 

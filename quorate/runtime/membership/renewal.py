@@ -37,11 +37,13 @@ class Holding(NamedTuple):
         url: "" if it has none.
         ids: those by which the head knows its cluster; empty if the prefix is unused.
         problem: why it cannot use the bucket, or "".
+        backup_index: the last entry that the newest backup covers; 0 if there is none.
     """
 
     url: str = ""
     ids: tuple[int, ...] = ()
     problem: str = ""
+    backup_index: int = 0
 
     @property
     def is_unused(self) -> bool:
@@ -104,8 +106,8 @@ class Description(NamedTuple):
     def decode(cls, answer: Mapping[str, Any]) -> Description:
         fields = {name: answer[name] for name in cls._fields}
         fields["clusters"] = tuple(fields["clusters"])
-        url, ids, problem = fields["bucket"]
-        fields["bucket"] = Holding(url, tuple(ids), problem)
+        url, ids, problem, backup_index = fields["bucket"]
+        fields["bucket"] = Holding(url, tuple(ids), problem, backup_index)
         fields["log"] = tuple(fields["log"])
         fields["voters"] = tuple(map(tuple, fields["voters"]))
         fields["lineage"] = Lineage.decode(fields["lineage"])
