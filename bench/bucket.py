@@ -13,6 +13,7 @@ import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from itertools import count
 from statistics import median
@@ -157,28 +158,39 @@ class Replicas:
         print(f"{clock}.{int(now_s % 1 * 1000):03} --- {event}", file=self._log, flush=True)
 
 
-def trial(state: str, records: int, seconds: int, bucket: str | None, log: TextIO) -> Iterator[tuple[str, float]]:
-    """Yield the figures of one new cluster."""
-    with ExitStack() as stack:
-        replicas = Replicas(stack, state, records, bucket, log)
-        replicas.create()
-        rate, backups = replicas.load(seconds)
-        yield "writes_per_s", rate
-        yield "backups", backups
-        yield "stop_s", replicas.stop()
-        yield "start_s", replicas.restart(release=0)
-        if state == "typed":
+def trial(
+    state: str, records: int, seconds: int, buckets: dict[str, str | None], log: TextIO
+) -> Iterator[tuple[str, str, float]]:
+    """Yield the figures of one new cluster for each side.
+
+    Both are loaded at the same time, since a host's speed may drift by a third from one minute to the next.
+    """
+    with ThreadPoolExecutor() as threads, ExitStack() as stack:  # killing the replicas ends the threads
+        sides = {side: Replicas(stack, state, records, bucket, log) for side, bucket in buckets.items()}
+        for replicas in sides.values():
+            replicas.create()
+        loads = {side: threads.submit(replicas.load, seconds) for side, replicas in sides.items()}
+        for side, load in loads.items():
+            rate, backups = load.result()
+            yield side, "writes_per_s", rate
+            yield side, "backups", backups
+        for side, replicas in sides.items():
+            yield side, "stop_s", replicas.stop()
+        for side, replicas in sides.items():
+            yield side, "start_s", replicas.restart(release=0)
             replicas.stop()
-            yield "edited_start_s", replicas.restart(release=1)
+            if state == "typed":
+                yield side, "edited_start_s", replicas.restart(release=1)
+                replicas.stop()
 
 
 def measure(state: str, records: int, seconds: int, rounds: int, url: str, log: TextIO) -> dict[str, Any]:
     found: dict[str, dict[str, list[float]]] = {"without": defaultdict(list), "with": defaultdict(list)}
     for number in range(rounds):
-        for side in sorted(found, reverse=number % 2 == 0):
-            bucket = f"{url.rstrip('/')}/{secrets.token_hex(4)}" if side == "with" else None
-            for name, value in trial(state, records, seconds, bucket, log):
-                found[side][name].append(round(value, 2))
+        buckets = {"without": None, "with": f"{url.rstrip('/')}/{secrets.token_hex(4)}"}
+        in_turn = {side: buckets[side] for side in sorted(buckets, reverse=number % 2 == 0)}
+        for side, name, value in trial(state, records, seconds, in_turn, log):
+            found[side][name].append(round(value, 2))
     without, with_bucket = found["without"], found["with"]
     del without["backups"]
     stops_s = zip(without["stop_s"], with_bucket["stop_s"], strict=True)
@@ -213,8 +225,9 @@ def main(
 ) -> None:
     """Compare three replicas with a bucket, at a new prefix below URL, and three without one. Requires Linux.
 
-    Each cluster is filled, loaded, stopped with SIGTERM, and started again: with a bucket as new, empty replicas, and
-    without one from its disks. The throughput ratio is given only if each load has included a backup.
+    The two clusters are filled, and loaded side by side. Each is then stopped with SIGTERM, and started again: with a
+    bucket as new, empty replicas, and without one from its disks. The throughput ratio is given only if each load has
+    included a backup.
 
     Needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and leaves its objects in the bucket. Exits
     with 1 if a replica has failed, or a write is lost.
