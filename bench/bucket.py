@@ -51,7 +51,7 @@ class Replicas:
         self._log = log
         self._folder = stack.enter_context(home())
         [self._port] = free_ports(1)
-        self._numbers = count(2)
+        self._numbers = count(2 if bucket is None else 10)  # two clusters may draw the same port
         self._hosts: list[str] = []
         self._processes: list[subprocess.Popen[bytes]] = []
         self._writes = 0
