@@ -5,6 +5,7 @@ import pytest
 from quorate.runtime.membership.outage import DOUBT_TIMEOUTS
 from tests.lives.commands import INIT, RECOVER, START_OVER
 from tests.lives.scripts import finish, run, scripted, start, use_auto
+from tests.support.logs import unmuted_log
 
 pytestmark = pytest.mark.contract("M23", "M24", "M25")
 
@@ -37,6 +38,18 @@ def meet_cluster_and_lose_it(platform):
     run(platform, 2)
     lose(platform, [last])
     return witness
+
+
+def test_replicas_do_not_log_that_the_cluster_is_gone_while_init_creates_it(platform):
+    ids = [platform.create() for _ in range(3)]
+    with unmuted_log() as logged:
+        run(platform, 3)
+        assert not finish(platform, INIT)
+        platform.wait_ready(*ids)
+
+    warnings = [line for line in logged if "cannot join the cluster yet" in line]
+    assert len(warnings) == 3
+    assert all("run `quorate init` once" in line for line in warnings)
 
 
 def test_replicas_that_replace_all_others_wait_for_a_command(platform):

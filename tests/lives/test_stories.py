@@ -5,7 +5,6 @@ import json
 
 import pytest
 
-from quorate.actors.log import MUTED
 from quorate.actors.storage.ownership import ORIGIN
 from quorate.raft.changes import REMOVED, VOTER, Change
 from quorate.raft.errors import InvalidChange, LastVoter, OutcomeUnknown
@@ -16,7 +15,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from tests.lives.life import E, Life
 from tests.lives.lives import YIELD_TIMEOUTS
 from tests.service.service import Service, draw_plan
-from tests.support.logs import captured_log
+from tests.support.logs import unmuted_log
 from tests.workers.scripts import result
 
 THREE = ("n1", "n2", "n3")
@@ -33,11 +32,8 @@ def life(request):
 
 @pytest.fixture
 def logged(life):
-    """What the members log, which a simulation otherwise mutes."""
-    token = MUTED.set(False)
-    with captured_log() as lines:
+    with unmuted_log() as lines:
         yield lines
-    MUTED.reset(token)
 
 
 removing = pytest.mark.parametrize("life", [3 * E], indirect=True, ids=[""])

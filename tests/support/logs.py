@@ -6,6 +6,8 @@ from unittest.mock import patch
 
 import pytest
 
+from quorate.actors.log import MUTED
+
 
 @contextmanager
 def captured_log():
@@ -24,6 +26,17 @@ def captured_log():
     finally:
         logger.removeHandler(handler)
         logger.setLevel(level)
+
+
+@contextmanager
+def unmuted_log():
+    """Like `captured_log`, within a simulation, which otherwise mutes its members."""
+    token = MUTED.set(False)
+    try:
+        with captured_log() as lines:
+            yield lines
+    finally:
+        MUTED.reset(token)
 
 
 @pytest.fixture

@@ -28,6 +28,7 @@ class Progress:
         self._recorded = file.read()
         self._logged = ""  # the last obstacle that was logged
         self._began_s = self._now_s()
+        self._noted = ("", 0.0)  # the last obstacle, and since when
 
     def has_recorded(self, step: str, *details: str) -> bool:
         return self._recorded == self._line(step, *details)
@@ -59,7 +60,10 @@ class Progress:
     def note_obstacle(self, obstacle: str, grace_timeouts: float = GRACE_TIMEOUTS) -> None:
         """Show an obstacle in the readiness check at once, and in the log if it lasts."""
         self.problem = obstacle
-        if self.waited_s > grace_timeouts * self._timeout_s:
+        now_s = self._now_s()
+        if obstacle != self._noted[0]:
+            self._noted = obstacle, now_s
+        if self.waited_s > grace_timeouts * self._timeout_s and now_s >= self._noted[1] + self._timeout_s / 2:
             self.warn(obstacle)
 
     def warn(self, obstacle: str) -> None:
