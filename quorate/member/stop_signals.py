@@ -187,15 +187,19 @@ def watching(listener: Listener) -> Iterator[None]:
 
 @contextmanager
 def noticing_ctrl_c() -> Iterator[Callable[[], bool]]:
-    """Yield a function that returns whether a handler of the program's own has got SIGINT during the block."""
+    """Yield a function that returns whether a handler of the program's own has got SIGINT during the block.
+
+    Uvicorn's counts for either signal, and even before the block: it installs that before it imports the application.
+    """
     handler = signal.getsignal(signal.SIGINT)
+    server = getattr(handler, "__self__", None)
     with closing(Tap(signal.SIGINT)) as tap:
         if callable(handler) and handler is not signal.default_int_handler:
             tap.arm()
         poll = original("select", "poll")()
         for descriptor in tap.descriptors:
             poll.register(descriptor, original("select", "POLLIN"))
-        yield lambda: bool(poll.poll(0))
+        yield lambda: bool(poll.poll(0)) or getattr(server, "should_exit", False) is True
 
 
 @cache

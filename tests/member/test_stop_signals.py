@@ -246,3 +246,24 @@ except MemberNotReady as error:
     print(error)
 """
     assert "told to stop" in " ".join(run(tmp_path, program))
+
+
+def test_start_that_waits_for_init_ends_if_uvicorn_has_got_sigterm_before(tmp_path):
+    program = f"""
+import uvicorn
+from quorate.errors import MemberNotReady
+address = "127.0.0.1:{free_ports(1)[0]}"
+member = Member(discover=address, listen=address, replicas=3, data_dir="data", start_timeout=None)
+
+async def app(scope, receive, send):
+    await receive()
+    terminate()
+    try:
+        member.start()
+    except MemberNotReady as error:
+        print(error, flush=True)
+    await send(dict(type="lifespan.startup.failed"))
+
+uvicorn.run(app, port=0)
+"""
+    assert "told to stop" in " ".join(run(tmp_path, program, status=3))
