@@ -145,7 +145,7 @@ class Service:
         self._over.set()
 
     def _announce_shutdown(self) -> None:
-        timeout_s = self.settings.stop_timeout_ms / 1000
+        timeout_s = self.settings.departure_timeout_s + self.settings.stop_timeout_ms / 1000
         logger.info(
             "{}: shutting down, within {:g} s; send a second signal to exit immediately", self._signal, timeout_s
         )
@@ -166,6 +166,9 @@ class Service:
         signals.ignore()
         if self._log is not None:
             self._log.flush_summaries()
+        keeper = member.membership.keeper
+        if member.failure is None and keeper is not None and keeper.is_stop_incomplete:
+            return FAILED  # it has logged why
         if member.failure is None:
             logger.info("clean shutdown")
             return STOPPED

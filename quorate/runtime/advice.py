@@ -85,7 +85,10 @@ UNUSABLE_BACKUP = AWAITS_BUCKET + (
 MAY_NOT_CONTINUE = AWAITS_BUCKET + (
     "the cluster has stopped, and {url} has its complete backup. To continue from that, unset QUORATE_JOIN"
 )
-STRANGER = "{url} belongs to another cluster; correct QUORATE_BUCKET, or give this cluster an unused prefix"
+STRANGER = (
+    "{url} belongs to another cluster; correct QUORATE_BUCKET, or give this cluster an unused prefix. To continue that "
+    "other cluster instead, start all members with empty data directories"
+)
 DAMAGED_HEAD = (
     "it cannot use {url}: {error}. Set QUORATE_BUCKET to an unused prefix; if no member has data, then restore one of "
     "those that `quorate backups {url}` lists"

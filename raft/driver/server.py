@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 NEVER_MS = 1 << 62
 MAX_HELD = 10_000  # requests that wait for a switch of code or a slow start; the clients of any more try again
 PAUSED = "writes are paused"
-HELD = "the cluster has stopped, or has yet to learn from its bucket that it may serve; try again"
+HELD = "the cluster has stopped, or has yet to learn from its bucket that it may serve"
 _STUCK = "the feature level is too low to serve, and {} keeps it from rising, since {}; see its log"
 
 

@@ -13,7 +13,7 @@ from .live import require_replicas, start_cluster, with_live_options
 @click.option("--start-over", is_flag=True, help="Give up an earlier cluster and all of its data, and start empty.")
 @with_live_options
 def command(start_over: bool, yes: bool, timeout: float, secret_file: Path | None, as_json: bool) -> None:
-    """Create an empty cluster from the running replicas at QUORATE_DISCOVER.
+    """Create an empty cluster from the running replicas at QUORATE_DISCOVER or, with a bucket, QUORATE_PEERS.
 
     \b
       docker compose exec web quorate init

@@ -54,7 +54,7 @@ def command(maelstrom: bool, **flags: Any) -> None:
     \b
     Exit codes:
       0         clean shutdown
-      1         the node failed while running; the last log line says why
+      1         the node failed while running, or its stop left no complete backup in the bucket; the log says why
       2         invalid settings or keys
       3         the data directory is in use, damaged, foreign, or too new
       4         a port is in use

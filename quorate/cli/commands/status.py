@@ -204,8 +204,9 @@ def _bucket(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Iter
     bucket = max(users, key=lambda node: (node is leading, node.get("applied_index", 0)))["bucket"]
     age_s, unsaved_s = bucket["backup_age_s"], bucket["unsaved_s"]
     newest = "no backup is known" if age_s is None else f"newest backup {_duration(age_s)} old"
-    changes = f"changes unsaved for {_duration(unsaved_s)}" if unsaved_s else "no unsaved changes"
-    yield f"bucket {bucket['url']}: {newest}, {changes}"
+    saved = "" if age_s is None else ", no unsaved changes"
+    changes = f", changes unsaved for {_duration(unsaved_s)}" if unsaved_s else saved
+    yield f"bucket {bucket['url']}: {newest}{changes}"
 
 
 def _schedule(each: dict[str, Any]) -> Text:

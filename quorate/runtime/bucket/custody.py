@@ -156,6 +156,8 @@ class Custody:
             return claimed(head, claimant, 1 + self._random_bits(63), first) if may_claim else None
 
         await self._tracker.change(claim)
+        if may_claim and self._holds:
+            logger.warning("the cluster keeps its backups in {} from now on", self._settings.bucket)
         if self._holds and self._actor.leader == self._settings.name and not self._actor.is_cleared:
             self._actor.set_cleared(True)
 

@@ -37,6 +37,7 @@ class Keeper:
 
     Attributes:
         tasks: the coroutine functions to run on the member's loop until the member stops.
+        is_stop_incomplete: whether the member's stop has ended the majority, and may have left no complete backup.
     """
 
     def __init__(
@@ -44,6 +45,7 @@ class Keeper:
     ) -> None:
         bucket = parts.bucket
         assert bucket is not None
+        self.is_stop_incomplete = False
         self._settings = parts.settings
         self._name = parts.settings.name
         self._loop = parts.loop
@@ -333,4 +335,6 @@ class Keeper:
         return Standing.MAY_LEAVE in standing or Standing.KEEPS_BUCKET not in standing
 
     def _warn_of_incomplete(self, cause: str) -> None:
-        logger.error("{} stops without a complete backup in {}: {}", self._name, self._settings.bucket, cause)
+        self.is_stop_incomplete = True
+        url = self._settings.bucket
+        logger.error("{} stops without a complete backup in {}, so keep the members' disks: {}", self._name, url, cause)

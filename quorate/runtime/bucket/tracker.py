@@ -151,7 +151,7 @@ class Tracker:
         self._errors[step] = error
         now_s = self._loop.now_s()
         self._logged_s = {text: at_s for text, at_s in self._logged_s.items() if now_s < at_s + RELOG_S}
-        if str(error) not in self._logged_s:
+        if str(error) not in self._logged_s and not self._actor.actor_stopped.is_set():
             self._logged_s[str(error)] = now_s
             logger.error("{} cannot use {}, and will retry: {}", self._settings.name, self._settings.bucket, error)
 

@@ -267,7 +267,7 @@ class Founding:
         may_pass_over = goal is not Goal.INIT and replicas and waited_s >= GRACE_SETTLES * self._settle_s
         if silent and not may_pass_over:
             reasons = "; ".join(f"{address}: {why}" for address, why in silent.items())
-            return f"not every address of {name} answers ({reasons}); start each, or take it out of the name"
+            return f"not every address of {name} answers ({reasons}); start each, or remove its address"
         if not replicas:
             return f"{name} lists only replicas of another service; check that QUORATE_DISCOVER is the replicas' own"
         if busy := [each.name for each in replicas.values() if each.is_busy]:

@@ -10,7 +10,8 @@ export function drawBucket({ bucket, members }) {
 
 function lines({ url, backup_age_s: age, unsaved_s: unsaved }, members) {
   const newest = age === null ? "no backup is known" : `the newest backup is ${duration(1000 * age)} old`;
-  const changes = unsaved ? `Changes have been unsaved for ${duration(1000 * unsaved)}` : "No changes are unsaved";
+  const saved = age === null ? [] : ["No changes are unsaved"];
+  const changes = unsaved ? [`Changes have been unsaved for ${duration(1000 * unsaved)}`] : saved;
   const failing = members.filter(({ node }) => node?.bucket?.problem);
-  return [`${url}: ${newest}`, changes, ...failing.map(({ id, node }) => `${id}: ${node.bucket.problem}`)];
+  return [`${url}: ${newest}`, ...changes, ...failing.map(({ id, node }) => `${id}: ${node.bucket.problem}`)];
 }
