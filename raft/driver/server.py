@@ -106,7 +106,7 @@ class SharingActor(RaftActor):
         if leader is None:
             return ""
         if self.node.is_held():
-            return HELD
+            return HELD + "; try again"
         if majority(len(configuration.voters)) >= self.min_disks:
             return ""
         followers = [leader.progress[id] for id in configuration.voters if id != self.node.id]
