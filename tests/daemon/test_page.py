@@ -90,6 +90,7 @@ def refusals(browser):
     return [entry for entry in browser.get_log("browser") if "net::ERR_" not in entry["message"]]
 
 
+@pytest.mark.extended
 def test_every_page_shows_the_new_leader_after_a_kill(daemons, browser, pages, closing):
     leader = leader_of(daemons)
     survivor, other = (daemon for daemon in daemons if daemon is not leader)

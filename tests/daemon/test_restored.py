@@ -101,6 +101,7 @@ def test_lock_holders_and_watchers_survive_a_restore(tmp_path, closing):
 
 @pytest.mark.contract("M9", "M11")
 @pytest.mark.parametrize("moved", [False, True], ids=["where it was", "elsewhere"])
+@pytest.mark.extended
 def test_suggested_commands_recover_from_a_lost_majority(tmp_path, closing, moved):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     survivor, *lost = daemons

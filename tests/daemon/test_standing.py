@@ -53,6 +53,7 @@ def test_member_removed_while_down_reports_its_removal_and_can_be_re_added(servi
 
 @pytest.mark.contract("M11", "M13")
 @pytest.mark.parametrize("part", [(), ("--learner",)], ids=["voter", "learner"])
+@pytest.mark.extended
 def test_member_is_replaced_on_another_host_while_the_old_process_still_runs(serving, closing, tmp_path, part):
     *others, old = serving
     old.kill()

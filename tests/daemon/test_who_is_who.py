@@ -60,6 +60,7 @@ def test_members_can_start_in_any_order_or_late_and_restart_together(cluster):
 
 
 @pytest.mark.contract("M6", "M11")
+@pytest.mark.extended
 def test_cluster_survives_member_replacement_followed_by_address_changes(serving):
     serving.never_join()
     serving.lose_disk("n2")

@@ -37,6 +37,7 @@ def test_first_case():
     assert seen_in([0], Releases)["switches"]
 
 
+@pytest.mark.extended
 def test_more_cases():
     assert seen_in(range(1, 12), Releases)["switches"]
 

@@ -20,6 +20,7 @@ from tests.gateway.served import Gateway, one_member
 pytestmark = pytest.mark.contract("G5")
 
 
+@pytest.mark.extended
 def test_requests_at_the_limits_fit_in_memory(tmp_path):
     secret = tmp_path / "secret"
     secret.touch(0o600)

@@ -57,6 +57,7 @@ def test_shell_and_curl_use_the_same_cluster(tmp_path):
     assert "/v1/call/submit" in json.loads(document)["paths"]
 
 
+@pytest.mark.extended
 def test_generated_typescript_client_is_typed_and_works(url, tmp_path):
     folder = shutil.copytree(HERE / "typescript", tmp_path / "typescript")
     (folder / "node_modules").symlink_to(NODE_MODULES)

@@ -121,7 +121,8 @@ def at_member(folder, role, scenario):
     asyncio.run(main())
 
 
-@pytest.mark.parametrize("role", [pytest.param("leader", marks=pytest.mark.extended), "follower"])
+@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.extended
 def test_many_tasks_wait_on_one_member(tmp_path, role):
     async def scenario(member):
         async def watch():

@@ -50,6 +50,7 @@ def test_second_process_attaches_and_takes_over_after_a_kill(temporary, worker, 
 
 
 @pytest.mark.posix
+@pytest.mark.extended
 def test_process_that_cannot_use_the_private_folder_names_the_cause_and_keeps_trying(temporary, worker, tmp_path):
     source = program(WSL, tmp_path, temporary)
     worker(source, **DEV)

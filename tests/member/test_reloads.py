@@ -127,6 +127,7 @@ def test_paused_owner_is_named(worker):
     until(lambda: names(attached.log.read_text(), owner.process.pid))
 
 
+@pytest.mark.extended
 def test_master_holds_nothing_up_but_a_worker_that_has_not_attached_does(worker):
     master = worker(FORKING, **QUICK)
     idle = master(f"fork({roster.MASTER_MODULE!r})")
@@ -146,6 +147,7 @@ def test_master_holds_nothing_up_but_a_worker_that_has_not_attached_does(worker)
 @pytest.mark.parametrize(
     "forks", ["os.kill(fork(), 9)", "multiprocessing.get_context('fork').Process().start()"], ids=["os", "pool"]
 )
+@pytest.mark.extended
 def test_server_that_has_forked_a_helper_is_no_master(worker, forks):
     server = worker(FORKING, **QUICK)
     server(forks)

@@ -212,6 +212,7 @@ def test_leaving_from_an_attached_process_closes_the_member_everywhere(worker, t
 
 
 @pytest.mark.contract("H10")
+@pytest.mark.extended
 def test_process_that_misses_a_leave_closes_and_only_a_new_one_joins_again(worker, tmp_path):
     shared = {"peers": free_peers(2), "wait_ready": False, "join": "auto"}
     worker(name="n2", data_dir=str(tmp_path / "n2"), **shared)

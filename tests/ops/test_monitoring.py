@@ -145,6 +145,7 @@ def test_diverged_replicas_show_in_status_and_fire_their_alert(tmp_path):
             assert "replicas have diverged" in status.stdout.read()
 
 
+@pytest.mark.extended
 def test_healed_replica_and_stalled_rollout_fire_their_alerts(tmp_path):
     program("prometheus")
     with ExitStack() as stack:

@@ -190,6 +190,7 @@ def test_group_dies_when_the_supervisor_is_killed(shell, client, name):
 
 
 @pytest.mark.contract("G1")
+@pytest.mark.extended
 def test_group_of_a_stopped_holder_dies_before_the_next_holder_starts(shell, client, name):
     # SIGTERM is due 11 seconds before this lease can expire, so a shorter stall cannot reverse the order.
     process = shell.start(*LOCK, "--ttl", "60", name, "--", "sh", "-c", POLITE)

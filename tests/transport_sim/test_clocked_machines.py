@@ -70,7 +70,7 @@ def runs(machine, seeds):
 
 @pytest.mark.parametrize("machine", [Clocked, Alarm])
 @pytest.mark.contract("S5")
-@pytest.mark.system
+@pytest.mark.extended
 def test_machine_may_keep_log_time_in_its_state(machine):
     results = [result.check() for result in runs(machine, range(25))]
     assert sum(result.snapshots_installed for result in results) > 5

@@ -39,7 +39,7 @@ def test_a_seed_gives_the_same_digest_in_different_processes():
     assert digests("random") == first
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_deploys_do_not_depend_on_the_order_of_sets():
     assert digests("1", PRINT_DIGESTS_OF_DEPLOYS) == digests("3", PRINT_DIGESTS_OF_DEPLOYS) != ""
 

@@ -64,7 +64,7 @@ def failing(machine=Wrong, **settings):
     raise AssertionError("no seed fails")
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_shrunk_run_has_few_commands_described_by_the_machine():
     whole = failing(faults="latency,drop")
 
@@ -136,8 +136,8 @@ def short_run(client):
     return Simulation(1, 1, "none", 0.9, machine=Locks, clients=[client], second_process=False)
 
 
-@pytest.mark.system
 @pytest.mark.contract("W2")
+@pytest.mark.extended
 def test_candidate_that_hangs_is_killed_without_forks(no_forks, monkeypatch, tmp_path):
     monkeypatch.setattr("quorate.transport_sim.replay.shrinking.MIN_RUN_TIMEOUT_S", 1)
     hung = tmp_path / "hung"

@@ -55,7 +55,7 @@ def test_fault_free_run_has_exactly_one_election(seed):
     assert result.elections == 1
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_all_fault_kinds_are_injected():
     kinds = {
         "drop", "duplicate", "reorder", "cut", "partition", "one-way", "bridge", "ring", "crash", "rolling-restart",

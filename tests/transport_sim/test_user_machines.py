@@ -335,7 +335,7 @@ def test_client_randomness_is_determined_by_the_seed():
     assert len(set(drawn)) == 4
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_process_is_restarted_after_an_uncaught_cluster_error():
     begun = []
 

@@ -172,6 +172,7 @@ def test_key_reload_disconnects_revoked_peers_and_reauthenticates_silent_peers(t
     assert n1.statistics.refused[HANDSHAKE] == 0
 
 
+@pytest.mark.extended
 def test_inspecting_connections_consumes_no_socket_wakeup(closing, monkeypatch):
     monkeypatch.setattr(inbound, "LOOK_S", 0.0001)
     n1 = closing(Port("n1"))
