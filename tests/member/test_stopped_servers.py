@@ -48,7 +48,7 @@ SERVERS = {
     "daphne": "-m daphne --port {port} served:asgi",
     "script": SCRIPT,
 }
-CUT_STREAMS_OFF = ("uwsgi, die-on-term", "daphne", "script")
+CUT_STREAMS_OFF = ("hypercorn", "uwsgi, die-on-term", "daphne", "script")
 SPOOLED = """
 import uwsgi
 
@@ -62,8 +62,8 @@ uwsgi.spool({b"report": b"now"})
 """
 
 
-def servers(in_ci, without=None):
-    marks = {name: () if name == in_ci else pytest.mark.extended for name in SERVERS if name != without}
+def servers(in_ci, without=()):
+    marks = {name: () if name == in_ci else pytest.mark.extended for name in SERVERS if name not in without}
     return pytest.mark.parametrize("name", [pytest.param(name, marks=marks[name]) for name in marks])
 
 
@@ -154,7 +154,8 @@ def test_seat_and_leadership_move_at_once_while_the_stream_is_served(site, name)
     assert "Traceback" not in server.log or name == "daphne"  # which reports the stream that it cancels
 
 
-@servers(in_ci="gunicorn, sync", without="gunicorn, preload")  # whose stream cannot see the master's snapshots
+# With preload, a stream cannot see the master's snapshots. Hypercorn cuts the stream off, and yet keeps running.
+@servers(in_ci="gunicorn, sync", without=("gunicorn, preload", "hypercorn"))
 def test_sole_member_finishes_its_job_and_saves_its_state_so_that_a_kill_costs_nothing(site, name):
     server = site.start(name)
     server.get("/mail")
