@@ -89,6 +89,7 @@ def test_after_a_kill_replicas_give_the_age_of_the_backup_and_the_command_that_a
     assert shops.run(*command).code == 2  # without a terminal, nobody confirms
     shops.confirmed(*command)
     shops.seated(*NEWER)
+    guest.wait_until_ready(T)  # a call from before it learns of a restore fails
     assert guest.calls.pay(timeout=T) == [10, 10]
 
 
@@ -100,6 +101,7 @@ def test_setting_accepts_the_loss_in_advance_and_the_killed_disks_do_not_undo_th
     shops.start(*NEWER, QUORATE_BUCKET_ACCEPT_LOSS="1")
 
     shops.seated(*NEWER)
+    guest.wait_until_ready(T)
     guest.calls.note("after", 1, timeout=T)
     assert guest.calls.pay(timeout=T) == [10, 10]
     shops.stop(*NEWER)

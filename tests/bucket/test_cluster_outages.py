@@ -49,6 +49,7 @@ def test_serves_through_an_outage_with_a_new_leader_and_restarts_and_then_catche
     shops.kill(*shops.processes)
     shops.start(*"xyz", QUORATE_BUCKET_ACCEPT_LOSS="1")
     shops.ready(*"xyz")
+    guest.wait_until_ready(T)  # a call from before it learns of a restore fails
     assert guest.calls.pay(timeout=T) == 4 * [10]
 
 

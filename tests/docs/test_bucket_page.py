@@ -153,7 +153,7 @@ def test_stopped_cluster_with_disks_gives_up_a_bucket_that_does_not_answer(clust
     bucket.cut_off()
     cluster.start()
     cluster.until_all_say("it waits for its bucket")
-    cluster.stop()
+    cluster.kill()  # a leader would wait for the bucket at its stop too, and exit with 1
 
     cluster.start(QUORATE_BUCKET="off")
     assert cluster.sell() == 2
