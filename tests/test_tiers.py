@@ -40,7 +40,7 @@ def collected(*arguments):
     return re.findall(r"^tests/\S+\.py::.*", output, re.MULTILINE)
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_ci_and_the_night_together_run_every_test_once(tmp_path):
     runs = [*ci_arguments(), night_arguments(tmp_path / "journal")]
 

@@ -81,8 +81,6 @@ PATHS = {
     "docs": SYSTEM,
     "docs/test_addresses.py": FAST,
     "faults": SYSTEM,
-    "firmware/test_mesh.py": SYSTEM,
-    "firmware/test_values.py": SYSTEM,
     "gateway": SYSTEM,
     "helm": SYSTEM,
     "member": SYSTEM,

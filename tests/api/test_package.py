@@ -71,6 +71,7 @@ def test_stub_matches_the_exports():
     assert stub.STUB.read_text(encoding="utf-8") == stub.text(), "run: python -m tests.api.stub"
 
 
+@pytest.mark.extended
 def test_type_checker_rejects_a_misspelled_name(tmp_path):
     text = "from quorate import Client, NoEffect\nfrom quorate.events import CampaignWon\nfrom quorate import Clinet"
     (tmp_path / "program.py").write_text(text, encoding="utf-8")

@@ -148,6 +148,7 @@ def test_same_seed_gives_the_same_run():
     assert json.loads(ran.stdout.splitlines()[-1])["runs"] == 1
 
 
+@pytest.mark.extended
 def test_digest_is_independent_of_the_job_count():
     digests = []
     for jobs in ("1", "2", "3"):

@@ -25,6 +25,7 @@ def assert_full(client, usage):
     assert client.get("data/0", T) == VALUE
 
 
+@pytest.mark.extended
 def test_full_store_stays_up_and_keeps_its_quota_across_restart_and_restore(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path, ("--snapshot-entries", "20"))]
     endpoints = ",".join(daemon.client_address for daemon in daemons)

@@ -134,6 +134,7 @@ def test_suggested_commands_recover_from_a_lost_majority(tmp_path, closing, move
 
 
 @pytest.mark.contract("M9", "M11")
+@pytest.mark.extended
 def test_member_with_a_pre_restore_disk_reports_cause_and_remedy(tmp_path, closing):
     daemons = [closing(daemon) for daemon in trio(tmp_path)]
     *restored, forgotten = daemons

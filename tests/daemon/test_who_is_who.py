@@ -124,6 +124,7 @@ def test_two_members_that_lost_their_disks_do_not_bootstrap_an_empty_cluster(ser
 
 
 @pytest.mark.contract("M9", "M14")
+@pytest.mark.extended
 def test_restored_cluster_starts_with_the_same_command_lines(serving, tmp_path):
     backup, new = tmp_path / "monday.backup", tmp_path / "new"
     quorate("backup", serving.members["n1"].data, backup, "--machine", "quorate:KeyValue")

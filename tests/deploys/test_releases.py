@@ -99,6 +99,7 @@ BUGS = {
 
 @pytest.mark.recorded_seed
 @pytest.mark.parametrize("bug", BUGS)
+@pytest.mark.extended
 def test_planted_bug_is_caught(bug):
     def run(seed):
         seen_in([seed], Releases)

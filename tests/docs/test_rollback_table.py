@@ -82,6 +82,7 @@ def deploy(bank, source, ids):
 
 @pytest.mark.parametrize("ids", [MOST, ALL], ids=["during", "after"])
 @pytest.mark.parametrize("name", CASES)
+@pytest.mark.extended
 def test_rollback_is_possible_where_the_table_says_so(name, ids):
     case = CASES[name]
     with new_bank(3) as bank:

@@ -15,7 +15,6 @@ def mesh():
         yield mesh
 
 
-@pytest.mark.extended
 def test_boards_elect_a_leader_and_share_writes_despite_loss(mesh):
     mesh.network.loss = 0.1
     mesh.leader()

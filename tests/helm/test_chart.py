@@ -50,6 +50,7 @@ def test_manifests_are_valid_for_oldest_and_newest_kubernetes(tmp_path):
         assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.extended
 def test_checkov_reports_only_justified_findings(tmp_path):
     fixed = {"image": {"digest": DIGEST}, "transfer": {"image": f"registry.example/aws@{DIGEST}"}}
     file = tmp_path / "all.yaml"

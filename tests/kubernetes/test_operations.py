@@ -65,6 +65,7 @@ def add(release, member=0):
     return int(release.exec("quorate", "call", "add", "--timeout=60", member=member))
 
 
+@pytest.mark.extended
 def test_custom_state_machine_runs_and_passes_helm_test(running):
     with running.under_load():
         count = add(running)

@@ -46,6 +46,7 @@ def test_share_of_the_tests_passes(on_macos, tmp_path):
     assert all(file in output for file in SHARE)
 
 
+@pytest.mark.extended
 def test_three_members_leave_a_third_of_the_descriptors_free(on_macos, tmp_path):
     counts = on_macos("-m", "tests.macos.three_members", tmp_path, 3).split()
 

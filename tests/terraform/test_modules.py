@@ -28,6 +28,7 @@ def passes(terraform, module, name):
 
 
 @pytest.mark.parametrize("module", MODULES)
+@pytest.mark.extended
 def test_module_passes_its_terraform_tests(module, tmp_path):
     passes(Terraform(tmp_path / "checkout"), module, module.removeprefix("modules/").replace(".", "root"))
 

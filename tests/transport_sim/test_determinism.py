@@ -32,7 +32,7 @@ def digests(hash_seed, program=PRINT_DIGESTS):
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_a_seed_gives_the_same_digest_in_different_processes():
     first = digests("0")
     assert len(first.splitlines()) == 3

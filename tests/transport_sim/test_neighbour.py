@@ -35,7 +35,7 @@ def test_both_clusters_work_despite_stray_messages(monkeypatch):
 @pytest.mark.contract("M9", "C1", "M10")
 @pytest.mark.parametrize("origin", [RECOVERED, RESTORED])
 @pytest.mark.parametrize("storage", ["model", "real"])
-@pytest.mark.long
+@pytest.mark.extended
 def test_derived_cluster_shares_a_history_prefix_and_then_diverges(monkeypatch, origin, storage):
     def continues_a_session(run):
         has_grown = len(run.neighbour.cluster.checker.memberships.newest.voters) == 3  # a run may end before that

@@ -16,6 +16,7 @@ from tests.upgrade.releases import PREVIOUS, TODAYS, released
 
 
 @pytest.mark.contract("T7")
+@pytest.mark.extended
 def test_json_calls_are_checked_once_the_members_are_upgraded(tmp_path, closing):
     old = released(PREVIOUS)
     cluster = closing(Daemons(tmp_path, (*QUICK, "--machine", "divider:Divider"), dict.fromkeys(IDS, old)))

@@ -82,6 +82,7 @@ def test_exploration_stops_exactly_at_the_state_limit(jobs):
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
+@pytest.mark.extended
 def test_interrupted_exploration_resumes_from_its_checkpoint(jobs, whole, tmp_path):
     file = tmp_path / "walk"
     for states in (5_000, 23_457):
