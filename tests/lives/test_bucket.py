@@ -10,6 +10,7 @@ from tests.lives.commands import INIT, RECOVER, RESTORE
 from tests.lives.scripts import finish, follower, run, scripted, start
 from tests.lives.succession import BACKUPS, CONTINUATION, HEAD, SETTING, URL
 from tests.service.object_store import Fate, Outage
+from tests.support.logs import unmuted_log
 from tests.support.seeds import reach_all
 from tests.workers.releases import First, Retyped, Second
 from tests.workloads import seen_in
@@ -139,6 +140,24 @@ def test_mark_that_arrives_after_the_resumption_fails(platform):
 
     assert platform.service.seen[f"a {MARK} that has failed late"]
     check_serves(platform)
+
+
+@pytest.mark.contract("M27")
+def test_leader_that_loses_its_voters_before_the_mark_says_that_the_stop_is_incomplete(platform):
+    platform.store.choose = lambda request: Fate.LATE if platform.purpose_of(request) == MARK else None
+    ids = start(platform, 3)
+    for id in ids:
+        platform.delete(id)
+    assert platform.run_to(f"{MARK} sent")
+    leader = platform.mover.host.id
+
+    with unmuted_log() as logged:
+        for id in sorted({*ids} - {leader}):
+            platform.kill(id)
+        platform.wait_stopped()
+
+    assert not platform.accounts.is_complete
+    assert any(f"{leader} stops without a complete backup" in line for line in logged)
 
 
 @pytest.mark.contract("M27", "M28")

@@ -303,7 +303,7 @@ class Keeper:
             if actor.hears_leader:
                 led_s = now_s
             if now_s > min(reached_s + RECONNECT_S, led_s + settings.handover_timeout_s):
-                if not actor.is_held:
+                if not actor.is_held or self._custody.is_ending:  # a follower cannot tell whether the mark is set
                     self._warn_of_incomplete("it finds no leader and majority that could commit the stop")
                 return
             if now_s > began_s + settings.departure_timeout_s - settings.handover_timeout_s:
