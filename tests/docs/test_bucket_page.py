@@ -2,6 +2,7 @@
 
 import json
 import re
+import signal
 from contextlib import closing
 from subprocess import PIPE, STDOUT
 
@@ -153,7 +154,10 @@ def test_stopped_cluster_with_disks_gives_up_a_bucket_that_does_not_answer(clust
     bucket.cut_off()
     cluster.start()
     cluster.until_all_say("it waits for its bucket")
-    cluster.kill()  # a leader would wait for the bucket at its stop too, and exit with 1
+    members = cluster.members.values()
+    for member in members:
+        member.signal(signal.SIGTERM)
+    assert sorted(member.process.wait(2 * T) for member in members) == [0, 0, 1]  # the leader cannot confirm the mark
 
     cluster.start(QUORATE_BUCKET="off")
     assert cluster.sell() == 2

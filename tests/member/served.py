@@ -39,7 +39,10 @@ def line(path):
     if not Path("quiet").exists():
         return member.calls.pay(100, timeout=30)
     node = member._lifecycle.process.node
-    return "unsaved" if getattr(node, "needs_last_snapshot", True) else "saved"
+    if getattr(node, "needs_last_snapshot", True):
+        return "unsaved"
+    Path("saved").touch()
+    return "saved"
 
 
 def wsgi(environ, start_response):

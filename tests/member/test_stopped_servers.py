@@ -48,7 +48,8 @@ SERVERS = {
     "daphne": "-m daphne --port {port} served:asgi",
     "script": SCRIPT,
 }
-CUT_STREAMS_OFF = ("hypercorn", "uwsgi, die-on-term", "daphne", "script")
+EXIT_AT_ONCE = ("uwsgi, die-on-term", "daphne", "script")
+CUT_STREAMS_OFF = (*EXIT_AT_ONCE, "hypercorn")  # which closes the connection, but lets its handler run on
 SPOOLED = """
 import uwsgi
 
@@ -62,8 +63,8 @@ uwsgi.spool({b"report": b"now"})
 """
 
 
-def servers(in_ci, without=()):
-    marks = {name: () if name == in_ci else pytest.mark.extended for name in SERVERS if name not in without}
+def servers(in_ci, without=None):
+    marks = {name: () if name == in_ci else pytest.mark.extended for name in SERVERS if name != without}
     return pytest.mark.parametrize("name", [pytest.param(name, marks=marks[name]) for name in marks])
 
 
@@ -154,8 +155,7 @@ def test_seat_and_leadership_move_at_once_while_the_stream_is_served(site, name)
     assert "Traceback" not in server.log or name == "daphne"  # which reports the stream that it cancels
 
 
-# With preload, a stream cannot see the master's snapshots. Hypercorn cuts the stream off, and yet keeps running.
-@servers(in_ci="gunicorn, sync", without=("gunicorn, preload", "hypercorn"))
+@servers(in_ci="gunicorn, sync", without="gunicorn, preload")  # whose stream cannot see the master's snapshots
 def test_sole_member_finishes_its_job_and_saves_its_state_so_that_a_kill_costs_nothing(site, name):
     server = site.start(name)
     server.get("/mail")
@@ -165,13 +165,14 @@ def test_sole_member_finishes_its_job_and_saves_its_state_so_that_a_kill_costs_n
     server.process.terminate()
 
     until((site.folder / "finished").exists, "for the job to finish")
-    if name in CUT_STREAMS_OFF:
+    if name not in CUT_STREAMS_OFF:
+        still_serves(server, lines)
+    if name in EXIT_AT_ONCE:
         status = server.wait()
         assert name != "script" or status == -signal.SIGTERM
     else:
-        still_serves(server, lines)
         (site.folder / "quiet").touch()
-        server.until(lambda: lines[-1] == "saved", "for a snapshot")
+        server.until((site.folder / "saved").exists, "for a snapshot")
     server.kill()
     site.edit(fee=12)
     assert site.start("script").get("/fee").text == "12\n"
