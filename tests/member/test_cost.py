@@ -16,7 +16,7 @@ from traceback import walk_stack
 
 import gevent
 
-from quorate.actors.runtime import background
+from quorate.actors.runtime import background, gevent_actor
 from quorate.actors.storage import directory
 from quorate.raft.node import Node
 from tests.member.members import T, create, leader_of, running
@@ -72,6 +72,7 @@ def calls_during(request):
 def measure(folder):
     directory.QUICK_S = directory.ALONE_S = directory.STALL_S = 10.0  # a slow machine must not hand writes to a thread
     directory.QUICK_WRITES = 0
+    gevent_actor.MAX_TURN_S = 10.0  # nor leave work to the next batch
     members = create(folder, sync="never", election_timeout_ms=2000, heartbeat_interval_ms=600)
     for member in members:
         vars(member._lifecycle.settings.config)["commit_delay_ms"] = 1000

@@ -1,16 +1,19 @@
 """The cost of one operation in frames, syncs, loop iterations and the like, which does not depend on hardware.
 
-Everything runs on one loop here, so a heartbeat sometimes falls into a measurement. Only the cheapest of several
-operations is therefore checked.
+The test moves the members' clock itself, so a slow machine causes no heartbeats or elections. What is rightly
+periodic still falls into some measurements, so only the cheapest of several operations is checked.
 """
 
 import gevent
 import greenlet
 import pytest
 
+from quorate.actors.runtime.timers import GeventTimer, MonotonicClock
 from quorate.client.client import Client
 from quorate.raft.config import Config
+from tests.support.nodes import have
 from tests.support.served import cluster, endpoints_of, leading
+from tests.support.waiting import until
 
 T = 30.0
 ATTEMPTS = 12
@@ -55,6 +58,25 @@ class Counted:
         return {kind: number - done[kind] for kind, number in self.done.items()}
 
 
+class ManualClock:
+    """Replaces the clock of all members, and fires their timers when the test advances it."""
+
+    def __init__(self, monkeypatch):
+        self._now_ms = MonotonicClock.now_ms()
+        self._deadlines = {}
+        monkeypatch.setattr(MonotonicClock, "now_ms", lambda _: self._now_ms)
+        monkeypatch.setattr(GeventTimer, "set", lambda timer, due_ms: self._deadlines.update({timer: due_ms}))
+
+    def advance(self, delay_ms):
+        self._now_ms += delay_ms
+        for timer in [timer for timer, due_ms in self._deadlines.items() if due_ms <= self._now_ms]:
+            del self._deadlines[timer]
+            timer._fire()
+
+    def run_until(self, condition):
+        until(lambda: condition() or self.advance(10), pause_s=0.005)
+
+
 @pytest.fixture
 def switches():
     """A list that grows with each switch between greenlets."""
@@ -65,18 +87,23 @@ def switches():
 
 
 @pytest.fixture
-def quick_disks(monkeypatch):
-    """The machine that runs this may be slow, but nobody hands a write to a thread for that."""
+def quick_machine(monkeypatch):
+    """However slow this machine is, no member hands a write to a thread, cuts a batch short or tends its files."""
     for name in ("QUICK_S", "ALONE_S", "STALL_S"):
         monkeypatch.setattr(f"quorate.actors.storage.directory.{name}", 10.0)
     monkeypatch.setattr("quorate.actors.storage.directory.QUICK_WRITES", 0)
+    monkeypatch.setattr("quorate.actors.runtime.gevent_actor.MAX_TURN_S", 10.0)
+    for name in ("batches.IDLE_US", "directory.CHECK_US"):
+        monkeypatch.setattr(f"quorate.actors.storage.{name}", 3_600_000_000)
 
 
-def test_batched_requests_cost_the_same_io_as_a_single_request(closing, tmp_path, monkeypatch, quick_disks, switches):
+def test_batched_requests_cost_the_same_io_as_a_single_request(closing, tmp_path, monkeypatch, quick_machine, switches):
+    clock = ManualClock(monkeypatch)
     nodes = cluster(closing, tmp_path, config=QUIET, may_wait=True)
-    leader = leading(nodes)
     client = closing(Client(endpoints_of(nodes)))
-    client.put("key", "value", timeout=T)
+    first_write = gevent.spawn(client.put, "key", "value", timeout=T)
+    clock.run_until(lambda: first_write.successful() and have(nodes, b"key", b"value"))
+    leader = leading(nodes)
     members = [leader, *(node for node in nodes if node is not leader)]
     counted = [Counted(node, monkeypatch) for node in members]
 
@@ -92,6 +119,7 @@ def test_batched_requests_cost_the_same_io_as_a_single_request(closing, tmp_path
     ):
         costs, switched = [], []
         for _ in range(ATTEMPTS):
+            clock.advance(1)  # so that each operation moves the deadlines
             before = [each.done for each in counted]
             switches.clear()
             operate()
