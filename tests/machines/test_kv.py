@@ -4,11 +4,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from quorate import raft
-from quorate.raft.machines import kv_commands
+from quorate.raft.machines import kv_commands, kv_leases
 from quorate.raft.machines.kv import CONFLICT, DONE, INVALID, KeyValue, Result
 from quorate.raft.machines.kv_commands import (
     CAS,
@@ -25,6 +25,7 @@ from quorate.raft.machines.kv_commands import (
     get,
     put,
 )
+from quorate.raft.machines.kv_outcomes import NO_LEASE
 
 keys = st.binary(min_size=1, max_size=8)
 values = st.binary(max_size=8)
@@ -137,12 +138,13 @@ def test_store_behaves_like_a_dict(sequence):
 
 
 @given(st.binary(max_size=40) | st.builds(lambda head, tail: bytes([head]) + tail, st.integers(0, 5), st.binary()))
+@example(kv_leases.keep_alive(1))
 def test_store_never_raises_on_arbitrary_bytes(command):
     store = KeyValue()
 
     result = store.apply(command)
 
-    assert result.outcome in (DONE, CONFLICT, INVALID)
+    assert result.outcome in (DONE, CONFLICT, INVALID, NO_LEASE)
     assert (result.problem is None) == (result.outcome != INVALID)
 
 
