@@ -20,7 +20,7 @@ pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.so
 # Properties fail for what they find in the same examples every time, never by chance or for how long they took.
 settings.register_profile("quorate", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("quorate")
-settings.register_profile("fresh", settings.default, derandomize=False, max_examples=3000, print_blob=True)
+settings.register_profile("fresh", settings.default, derandomize=False, print_blob=True)  # for the night
 settings.register_profile("hunt", settings.default, phases=[Phase.explicit, Phase.generate], report_multiple_bugs=False)
 
 

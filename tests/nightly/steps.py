@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from tests.support.daemons import CHECKOUT
 
-PYTEST = "pytest -p tests.nightly.plugin"
+FRESH = "--hypothesis-profile=fresh"  # CI repeats the same examples of each property
+PYTEST = f"pytest -p tests.nightly.plugin {FRESH}"
 ONE_ELECTION = "--max-terms 1 --max-timeouts 1 --max-heartbeats 0 --max-crashes 0 --max-duplicates 0"
 SEEDS_PER_MINUTE = 75
 EXTREMES_PER_MINUTE = 20
@@ -41,7 +42,11 @@ def steps(seed, count):
     extremes = max(1, count // SEEDS_PER_EXTREME)
     return [
         # No journal: a test that depends on the order would pass if it were repeated alone.
-        Step("shuffled", 5, f"pytest --tier fast -n auto --dist worksteal --random-order --random-order-seed={seed}"),
+        Step(
+            "shuffled",
+            5,
+            f"pytest {FRESH} --tier fast -n auto --dist worksteal --random-order --random-order-seed={seed}",
+        ),
         Step(
             "extended",
             150,
