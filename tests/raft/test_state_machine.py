@@ -239,7 +239,7 @@ def run(machine, examples):
 
 
 @pytest.mark.contract("S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8", "R1", "R9")
-@pytest.mark.extended
+@pytest.mark.long
 def test_invariants_hold_under_random_operations():
     run(AnythingHappens, 100)
 
