@@ -8,7 +8,7 @@ from typing import NamedTuple
 from tests.support.daemons import CHECKOUT
 
 FRESH = "--hypothesis-profile=fresh"  # CI repeats the same examples of each property
-PYTEST = f"pytest -p tests.nightly.plugin {FRESH}"
+PYTEST = "pytest -p tests.nightly.plugin"
 ONE_ELECTION = "--max-terms 1 --max-timeouts 1 --max-heartbeats 0 --max-crashes 0 --max-duplicates 0"
 SEEDS_PER_MINUTE = 75
 EXTREMES_PER_MINUTE = 20
@@ -50,7 +50,7 @@ def steps(seed, count):
         Step(
             "extended",
             150,
-            f"{PYTEST} --tier extended -n 4 --dist loadgroup --no-loadscope-reorder --durations 20",
+            f"{PYTEST} {FRESH} --tier extended -n 4 --dist loadgroup --no-loadscope-reorder --durations 20",
             faults,
             resumes=True,
             fetches=tuple(sorted(str(script.relative_to(CHECKOUT)) for script in CHECKOUT.glob("tests/*/fetch"))),
@@ -82,7 +82,7 @@ def steps(seed, count):
 
 def _tests(name, minutes, files, variables):
     paths = " ".join(f"tests/{file}" for file in files.split())
-    return Step(name, minutes, f"{PYTEST} -n 2 --dist worksteal {paths}", variables, resumes=True)
+    return Step(name, minutes, f"{PYTEST} {FRESH} -n 2 --dist worksteal {paths}", variables, resumes=True)
 
 
 def _exploration(name, bounds):
