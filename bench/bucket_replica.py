@@ -129,9 +129,8 @@ class StoreService(Service):
 
     def create(self, numbers: range) -> None:
         with self.member.pipeline() as pipeline:
-            stored = [pipeline.put(f"accounts/{each}", os.urandom(VALUE_BYTES), timeout=TIMEOUT_S) for each in numbers]
-        for future in stored:
-            future.get()
+            for each in numbers:
+                pipeline.put(f"accounts/{each}", os.urandom(VALUE_BYTES), timeout=TIMEOUT_S)
 
     def write(self, number: int) -> int:
         self.member.put(f"accounts/{number}", os.urandom(VALUE_BYTES), timeout=TIMEOUT_S)

@@ -128,6 +128,7 @@ from quorate.actors.storage.policy import InvalidPolicy as InvalidPolicy
 from quorate.actors.storage.real_disk import DirectoryInUse as DirectoryInUse
 from quorate.actors.storage.real_disk import VolumeUnusable as VolumeUnusable
 from quorate.actors.storage.skipped import CannotSkip as CannotSkip
+from quorate.client.pipeline_failures import PipelineFailed as PipelineFailed
 from quorate.member.errors import MemberClosed as MemberClosed
 from quorate.member.errors import MemberFailed as MemberFailed
 from quorate.member.errors import MemberNotReady as MemberNotReady

@@ -28,6 +28,7 @@ _EXPORTS = {
     "quorate.actors.storage.policy": "InvalidPolicy",
     "quorate.actors.storage.real_disk": "DirectoryInUse VolumeUnusable",
     "quorate.actors.storage.skipped": "CannotSkip",
+    "quorate.client.pipeline_failures": "PipelineFailed",
     "quorate.member.errors": "MemberClosed MemberFailed MemberNotReady MemberNotStarted",
     "quorate.queues.errors": "JobLost QueueEmpty QueueFull",
     "quorate.recipes.errors": "AlreadyHeld NotHeld PlaceLost",

@@ -12,6 +12,7 @@ import json
 import sys
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from time import perf_counter
 from typing import Any
 
@@ -98,6 +99,9 @@ def _write_in_a_pipeline(member: Member, load: _Load) -> None:
                 load.record(begun_s)
             except RaftError:
                 load.failed += 1
+        for _, future in in_flight:  # these end after the measurement
+            with suppress(RaftError):
+                future.get()
 
 
 async def _write_in_tasks(member: AsyncMember, load: _Load) -> None:

@@ -123,7 +123,7 @@ class Client(KeyValueCalls):
                 for key, value in pairs:
                     pipeline.put(key, value)
 
-        Each pipeline call returns a future.
+        Each pipeline call returns a future. Leaving the block raises if a write has failed; see `Pipeline`.
         """
         from .pipeline import Pipeline  # imports gevent
 

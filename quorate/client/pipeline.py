@@ -29,6 +29,7 @@ from .core import Call
 from .dispatch import Dispatcher
 from .dispatch.background import LATE_S, BackgroundCall, give_up
 from .links import Links
+from .pipeline_failures import Failures, PipelineFuture
 from .store.leases import Lease
 from .store.results import checked
 
@@ -46,12 +47,14 @@ class Pipeline:
     """Sends requests without waiting for the responses, and returns futures. `Client.pipeline` creates one.
 
         with client.pipeline() as pipeline:
-            stored = [pipeline.put(key, value) for key, value in pairs]
-        for future in stored:
-            future.get()
+            for key, value in pairs:
+                pipeline.put(key, value)
 
-    Requests may take effect in any order. Leaving the `with` block waits for all of them but raises none of their
-    errors; each future's `get` raises its own error. A call blocks only while 1024 requests are in flight.
+    Requests may take effect in any order. A call blocks only while 1024 requests are in flight.
+
+    Leaving the `with` block waits for all requests. It then raises if a write has failed, unless you have already got
+    that error from the future's `get` or `when_done`. It raises the write's own error if no write of the pipeline can
+    have taken effect, and otherwise `PipelineFailed`. That also replaces a `NoEffect` from inside the block.
 
     A request needs no greenlet unless it must be retried, which is much cheaper than calling the client from your own
     greenlets. Any thread may use a pipeline; the one that created it and its `Client` is the fastest.
@@ -68,6 +71,7 @@ class Pipeline:
         self._unsent: list[_Request] = []
         self._direct: _InFlight = {}
         self._shared: _InFlight = {}
+        self._failures = Failures()
         self._pool = Pool(MAX_IN_FLIGHT)
         self._shared_pool: Pool | None = None  # lives in the background thread
         # One span for all requests, since a span costs more than a pipelined request does.
@@ -77,26 +81,34 @@ class Pipeline:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         self.wait()
+        self._failures.report(error)
 
     def call(self, method: Callable[..., Any], *arguments: Any, **settings: Any) -> GeventFuture[Any]:
         """Start any method of the client, and return a future with its result or error.
+
+        The pipeline cannot tell what the method does, so it counts as a write.
 
         Example:
             future = pipeline.call(client.range, "a", "b")
         """
         if not self._is_direct():
-            function = background.Function(partial(_untraced, partial(method, *arguments, **settings)))
+            function = _SharedCall(partial(_untraced, partial(method, *arguments, **settings)))
+            function.failures = self._failures
             background.call(partial(self._spawn_for_others, function.perform))
             return function
-        future: GeventFuture[Any] = GeventFuture()
+        future = PipelineFuture()
+        future.failures = self._failures
 
         def work() -> None:
             try:
                 future.set(method(*arguments, **settings))
             except Exception as error:
                 future.answer(error, None)
+            except BaseException:  # such as `gevent.Timeout`
+                future.set_exception()
+                raise
 
         self._pool.spawn(work)
         return future
@@ -116,7 +128,7 @@ class Pipeline:
         try:
             command = kv_commands.put(as_bytes("key", key), as_bytes("value", value))
         except OutOfBounds as error:
-            return _failed(error)
+            return self._failed(error)
         return self._start(StoreBytes(command), timeout, _nothing)
 
     def get(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bytes | None]:
@@ -124,7 +136,7 @@ class Pipeline:
         try:
             query = kv_commands.get(as_bytes("key", key))
         except OutOfBounds as error:
-            return _failed(error)
+            return self._failed(error, is_read=True)
         return self._start(StoreBytes(query), timeout, _value, is_read=True)
 
     def delete(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bool]:
@@ -132,7 +144,7 @@ class Pipeline:
         try:
             command = kv_commands.delete(as_bytes("key", key))
         except OutOfBounds as error:
-            return _failed(error)
+            return self._failed(error)
         return self._start(StoreBytes(command), timeout, _key_existed)
 
     def cas(
@@ -151,7 +163,7 @@ class Pipeline:
             known = None if expected is None else as_bytes("expected", expected)
             command = kv_commands.cas(as_bytes("key", key), known, as_bytes("value", value))
         except OutOfBounds as error:
-            return _failed(error)
+            return self._failed(error)
         return self._start(StoreBytes(command), timeout, _is_done)
 
     def incr(
@@ -174,11 +186,14 @@ class Pipeline:
     def propose(self, command: bytes, timeout: float = 5.0) -> GeventFuture[Any]:
         """Start `Client.propose` with a session, and return a future with its result."""
         if type(command) is not bytes:
-            return _failed(InvalidCommand(command))
+            return self._failed(InvalidCommand(command))
         return self._start(command, timeout, _unchanged)
 
     def wait(self) -> None:
-        """Wait for all requests. Outside the client's own thread, wait only for requests made outside that thread."""
+        """Wait for all requests. Unlike the end of the `with` block, this raises none of their errors.
+
+        Outside the client's own thread, wait only for requests made outside that thread.
+        """
         if self._is_direct():
             while self._direct or len(self._pool):
                 _wait_for(self._direct)
@@ -220,8 +235,10 @@ class Pipeline:
                 call = _SharedRequest(self._shared_core, request, timeout, is_read)
             call.core.check_open()
         except QuorateError as error:
-            return _failed(error)
+            return self._failed(error, is_read)
         call.convert, call.in_flight = convert, in_flight
+        if not is_read:
+            call.failures = self._failures
         if isinstance(call, _SharedRequest):
             call.process = self._process
             in_flight[call] = None
@@ -238,6 +255,14 @@ class Pipeline:
                 sleep(0)  # let the event loop send them, so that Ctrl-C cannot interrupt the send
         return call
 
+    def _failed(self, error: Exception, is_read: bool = False) -> GeventFuture[Any]:
+        """Return the future of a request that cannot be sent."""
+        future = PipelineFuture()
+        if not is_read:
+            future.failures = self._failures
+        future.answer(error, None)
+        return future
+
     def _send(self) -> None:
         calls, self._unsent = self._unsent, []
         now_s = self._core.now_s()
@@ -246,7 +271,11 @@ class Pipeline:
         self._core.start(calls)
 
 
-class _Request(Call, GeventFuture[Any]):
+class _SharedCall(PipelineFuture, background.Function):
+    """A `Pipeline.call` from any other thread."""
+
+
+class _Request(Call, PipelineFuture):
     """A request in the core's own thread, and the future for its result, which `convert` produces."""
 
     convert: Convert
@@ -278,12 +307,15 @@ class _SharedRequest(_Request, BackgroundCall):
             if timeout is not None and timeout < overdue_in_s:
                 return super().wait(timeout)
             if not super().wait(overdue_in_s):
-                self._given_up = give_up(self, self.timeout, self.is_read)
+                error = give_up(self, self.timeout, self.is_read)
+                self._give_up(error)
+                self._given_up = error
         return True
 
     def get(self, *, timeout: float | None = None) -> Any:
         value = super().get(timeout=timeout)
         if self._given_up is not None:
+            self._mark_seen()
             raise self._given_up
         return value
 
@@ -298,12 +330,6 @@ def _wait_for(in_flight: _InFlight, count: int | None = None, timeout: float | N
 def _untraced(call: Callable[[], Any]) -> Any:
     leave_trace()
     return call()
-
-
-def _failed(error: Exception) -> GeventFuture[Any]:
-    future: GeventFuture[Any] = GeventFuture()
-    future.answer(error, None)
-    return future
 
 
 def _unchanged(result: Any) -> Any:

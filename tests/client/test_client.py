@@ -201,11 +201,11 @@ def test_pipeline_errors_are_raised_by_their_own_futures(blocking):
     with blocking.pipeline() as pipeline:
         good, bad = pipeline.cas("k", None, "1"), pipeline.put("k" * 2000, "1")
         fine = pipeline.propose(b"\x01\x00\x01x\x00\x00\x00\x00")
+        with pytest.raises(OutOfBounds):
+            bad.get()
     assert good.get() is True
     assert pipeline.delete("k").get() is True
     assert fine.get().outcome == "done"
-    with pytest.raises(OutOfBounds):
-        bad.get()
 
 
 def test_greenlets_run_while_a_call_waits(blocking):

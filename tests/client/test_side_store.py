@@ -44,9 +44,9 @@ def test_a_pipeline_mixes_both_recipients_and_watches_need_no_watcher_in_the_mac
         with other.pipeline() as pipeline:
             gets = [pipeline.get(str(number), T) for number in range(10)]
             deleted, wrong = pipeline.delete("absent", T), pipeline.propose(b"1", T)
+            with pytest.raises(WrongMachine):
+                wrong.get()
         assert [future.get() for future in (*puts, *gets, deleted)] == [None] * 10 + [b"v"] * 10 + [False]
-        with pytest.raises(WrongMachine):
-            wrong.get()
 
     assert max(future.get()["sum"] for future in sums) == 20
     assert [watch.next(T).value for _ in range(20)] == [b"v"] * 20

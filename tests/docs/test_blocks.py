@@ -14,6 +14,7 @@ PLUGIN = "export PYTEST_PLUGINS=quorate.transport_sim.pytest_plugin\n"
 EMBEDDED = dict.fromkeys(
     (
         "README.md",
+        "clients-reference.md",
         "deploy.md",
         "guests.md",
         "jobs-reference.md",

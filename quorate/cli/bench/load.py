@@ -71,11 +71,8 @@ class _Load:
     def fill(self) -> None:
         """Write the keys that the read benchmark uses."""
         with self._pipeline:
-            stored = [
-                self._pipeline.put(self._key(number), self._value, timeout=TIMEOUT_S) for number in range(self._keys)
-            ]
-        for future in stored:
-            future.get()
+            for number in range(self._keys):
+                self._pipeline.put(self._key(number), self._value, timeout=TIMEOUT_S)
         self._pipeline.get(self._key(0), TIMEOUT_S).get()
 
     def start(self) -> None:
