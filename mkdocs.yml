@@ -81,6 +81,7 @@ nav:
           - upgrade-machine.md
       - Your service:
           - member.md
+          - web.md
           - local-reads.md
           - workers.md
           - guests.md

@@ -59,6 +59,7 @@ _EXPORTS = {
     "quorate.typed.calls": "AsyncCalls",
     "quorate.typed.declarations": "Since Was command query",
     "quorate.typed.machine": "Machine",
+    "quorate.web": "error_response",
     "quorate.raft.changes": "Change LEARNER REMOVED VOTER",
     "quorate.raft.config": "Config",
     "quorate.raft.machines.kv": "KeyValue",

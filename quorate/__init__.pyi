@@ -62,6 +62,7 @@ from quorate.typed.declarations import Was as Was
 from quorate.typed.declarations import command as command
 from quorate.typed.declarations import query as query
 from quorate.typed.machine import Machine as Machine
+from quorate.web import error_response as error_response
 from quorate.raft.changes import Change as Change
 from quorate.raft.changes import LEARNER as LEARNER
 from quorate.raft.changes import REMOVED as REMOVED

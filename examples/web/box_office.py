@@ -1,6 +1,6 @@
-from fastapi import FastAPI, responses
+from fastapi import FastAPI, Response
 
-from quorate import AsyncMember, AsyncQueue, Machine, QuorateError, command
+from quorate import AsyncMember, AsyncQueue, Machine, QuorateError, command, error_response
 
 
 class Tickets(Machine):  # shared state: the same at every replica, and on their disks
@@ -15,13 +15,16 @@ class Tickets(Machine):  # shared state: the same at every replica, and on their
 member = AsyncMember(Tickets)
 mail = AsyncQueue(member, "mail", str)
 app = FastAPI(lifespan=member.lifespan)
-app.add_exception_handler(QuorateError, lambda _, error: responses.JSONResponse(str(error), 503))
+app.add_exception_handler(QuorateError, lambda _, error: Response(*error_response(error)))
 
 
 @app.post("/tickets")
 async def buy():
     number = await member.calls.sell()  # takes effect once, even across a failover
-    await mail.put(f"ticket {number}")
+    try:
+        await mail.put(f"ticket {number}")
+    except QuorateError:  # the ticket is sold, so the buyer must not try again
+        return {"ticket": number, "warning": "the mail may not arrive"}
     return {"ticket": number}
 
 

@@ -10,29 +10,31 @@ curl -d "two teas" 127.0.0.1:8000  # takes an order, and answers with its number
 
 import os
 import sys
+from http import HTTPStatus
 from socketserver import ThreadingMixIn
 from wsgiref.simple_server import WSGIServer, make_server
 
-from quorate import Client, Lock, RaftError
+from quorate import Client, Lock, QuorateError, error_response
 
 client = Client(os.environ["ENDPOINTS"])
 
 
 def service(request, answer):
+    status, headers = 200, {}
     try:
         if request["REQUEST_METHOD"] == "POST":
             text = request["wsgi.input"].read(int(request["CONTENT_LENGTH"]))
             with Lock(client, "till") as till:  # one at a time; the end raises PlaceLost if it was lost
                 number = int(client.get("last order") or 0) + 1
                 till.txn().put("last order", str(number)).put(f"orders/{number}", text).commit()
-            code, result = "200 OK", str(number).encode()
+            body = str(number).encode()
         else:
             with client.watch(prefix="orders/") as orders:
-                code, result = "200 OK", orders.next().value
-    except RaftError as error:
-        code, result = "503 Service Unavailable", str(error).encode()
-    answer(code, [])
-    return [result]
+                body = orders.next().value
+    except QuorateError as error:
+        body, status, headers = error_response(error)
+    answer(f"{status} {HTTPStatus(status).phrase}", list(headers.items()))
+    return [body]
 
 
 if __name__ == "__main__":

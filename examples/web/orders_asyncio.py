@@ -4,7 +4,7 @@ import sys
 
 from aiohttp import web
 
-from quorate import AsyncClient, AsyncLock, RaftError
+from quorate import AsyncClient, AsyncLock, QuorateError, error_response
 
 routes = web.RouteTableDef()
 
@@ -12,12 +12,9 @@ routes = web.RouteTableDef()
 @routes.post("/")
 async def take(request):
     client, text = request.app["client"], await request.read()
-    try:
-        async with AsyncLock(client, "till") as till:  # one at a time; the end raises PlaceLost if it was lost
-            number = int(await client.get("last order") or 0) + 1
-            await till.txn().put("last order", str(number)).put(f"orders/{number}", text).commit()
-    except RaftError as error:
-        raise web.HTTPServiceUnavailable(text=str(error)) from error
+    async with AsyncLock(client, "till") as till:  # one at a time; the end raises PlaceLost if it was lost
+        number = int(await client.get("last order") or 0) + 1
+        await till.txn().put("last order", str(number)).put(f"orders/{number}", text).commit()
     return web.Response(text=str(number))
 
 
@@ -27,12 +24,21 @@ async def wait(request):
         return web.Response(body=(await orders.next()).value)
 
 
+@web.middleware
+async def answer_errors(request, handler):
+    try:
+        return await handler(request)
+    except QuorateError as error:
+        body, status, headers = error_response(error)
+        return web.Response(body=body, status=status, headers=headers)
+
+
 async def connect(app):
     async with AsyncClient(sys.argv[1]) as app["client"]:
         yield
 
 
-app = web.Application()
+app = web.Application(middlewares=[answer_errors])
 app.add_routes(routes)
 app.cleanup_ctx.append(connect)
 web.run_app(app, host="127.0.0.1", port=int(sys.argv[2]))

@@ -1,6 +1,6 @@
 from fastapi import FastAPI, responses
 
-from quorate import AsyncMember, Machine, QuorateError, command, query
+from quorate import AsyncMember, Machine, QuorateError, command, error_response, query
 
 
 class Flags(Machine):  # the replicated state: feature flags that expire
@@ -24,7 +24,7 @@ class Flags(Machine):  # the replicated state: feature flags that expire
 member = AsyncMember(Flags)  # its name, peers, directory and secret come from QUORATE_ variables
 member.on_change(Flags.enabled)(lambda flags: print("flags:", flags, flush=True))
 app = FastAPI(lifespan=member.lifespan)
-app.add_exception_handler(QuorateError, lambda _, error: responses.JSONResponse(str(error), 503))
+app.add_exception_handler(QuorateError, lambda _, error: responses.Response(*error_response(error)))
 app.add_api_route("/flags", lambda: member.local.enabled())  # a local read needs no majority
 app.add_api_route("/livez", lambda: responses.Response(status_code=503 if member.failure else 200))
 

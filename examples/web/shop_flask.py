@@ -9,11 +9,12 @@ In production, set QUORATE_NAME, QUORATE_PEERS, QUORATE_DATA_DIR and QUORATE_SEC
 from flask import Flask
 from shop import Shop
 
-from quorate import Member, QuorateError
+from quorate import Member, QuorateError, error_response
 
 member = Member(Shop)
 member.start()  # it hands over when the process exits
 app = Flask(__name__)
+app.register_error_handler(QuorateError, error_response)
 
 
 @app.post("/sales/<item>")
@@ -30,8 +31,3 @@ def sold(item):
 def live():
     failure = member.failure  # a failed member stays down until the service restarts
     return (str(failure), 503) if failure else "ok"
-
-
-@app.errorhandler(QuorateError)
-def unavailable(error):
-    return {"error": str(error)}, 503

@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager
 
 from fastapi import FastAPI, responses
 
-from quorate import Machine, Member, QuorateError, command
+from quorate import Machine, Member, QuorateError, command, error_response
 
 
 class Tickets(Machine):
@@ -26,7 +26,7 @@ async def lifespan(app):
 
 
 app = FastAPI(lifespan=lifespan)
-app.add_exception_handler(QuorateError, lambda _, error: responses.JSONResponse(str(error), 503))
+app.add_exception_handler(QuorateError, lambda _, error: responses.Response(*error_response(error)))
 app.add_api_route("/readyz", lambda: responses.JSONResponse(member.why_not_ready, 200 if member.ready else 503))
 app.add_api_route("/livez", lambda: responses.Response(status_code=503 if member.failure else 200))
 

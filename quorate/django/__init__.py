@@ -17,9 +17,10 @@ if TYPE_CHECKING:
     from quorate.member.member import Member
 
     from .cache import Cache
+    from .middleware import ErrorMiddleware
     from .tasks import Tasks
 
-__all__ = ["Cache", "Tasks", "member"]
+__all__ = ["Cache", "ErrorMiddleware", "Tasks", "member"]
 
 member = cast("Member", SimpleLazyObject(get_member))
 """This process's `Member`. The app starts and closes it, so a project only makes calls and declares work on it."""
@@ -28,4 +29,6 @@ member = cast("Member", SimpleLazyObject(get_member))
 def __getattr__(name: str) -> Any:
     if name in ("Cache", "Tasks"):
         return load(f"{__name__}.{name.lower()}", name)
+    if name == "ErrorMiddleware":
+        return load(f"{__name__}.middleware", name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -28,6 +28,7 @@ EMBEDDED = dict.fromkeys(
         "simulate.md",
         "typed-commands.md",
         "upgrade-machine.md",
+        "web.md",
         "workers.md",
     ),
     "unset QUORATE_LISTEN QUORATE_CLIENT_LISTEN QUORATE_HTTP\n" + PLUGIN,

@@ -6,7 +6,7 @@ from django.http import HttpResponse, JsonResponse
 from django.urls import path
 from shop import Shop
 
-from quorate import Member, QuorateError
+from quorate import Member, QuorateError, error_response
 
 member = Member(Shop)
 member.start()  # in a project, call this in wsgi.py; it hands over when the process exits
@@ -18,7 +18,8 @@ def sales(request, item):
             return JsonResponse({"sold": member.calls.buy(item)})  # in any worker; applied exactly once
         return JsonResponse({"sold": member.local.sold(item)})  # a local read needs no majority
     except QuorateError as error:
-        return JsonResponse({"error": str(error)}, status=503)
+        body, status, headers = error_response(error)
+        return HttpResponse(body, status=status, headers=headers)
 
 
 def live(request):

@@ -92,6 +92,7 @@ def test_three_replicas_share_their_flags_and_need_a_majority_only_to_write(repl
     third.wait_for(["beta", "dark"])  # the leader's job has removed the expired flag
 
     second.kill()
-    assert third.ask("PUT", "/flags/late")[0] == 503
+    status, body = third.ask("PUT", "/flags/late")
+    assert (status, json.loads(body)["effect"]) in [(503, "none"), (424, "unknown")]  # it may not have noticed yet
     assert third.ask("GET", "/flags") == (200, ["beta", "dark"])
     assert [replica.log.name for replica in replicas if "Traceback" in replica.log.read_text(encoding="utf-8")] == []

@@ -53,7 +53,8 @@ class Server:
             with suppress(ProcessLookupError):
                 if os.getpgid(pid) == self._group:
                     resource.prlimit(pid, resource.RLIMIT_FSIZE, (0, 0))
-        assert self.http.request(method, path).status_code == 503
+        response = self.http.request(method, path)
+        assert (response.status_code, response.json()["effect"]) in [(424, "unknown"), (503, "none")]
         until(lambda: self.http.get("/livez").status_code == 503, "for the liveness check to fail", pause_s=0.1)
 
 

@@ -23,6 +23,7 @@ LOGIN_REDIRECT_URL = "orders"
 
 # In production, the cluster's settings come from QUORATE_ variables.
 INSTALLED_APPS += ["quorate.django"]
+MIDDLEWARE.insert(0, "quorate.django.ErrorMiddleware")
 CACHES = {"default": {"BACKEND": "quorate.django.Cache"}}
 SESSION_ENGINE = "django.contrib.sessions.backends.cache"
 TASKS = {"default": {"BACKEND": "quorate.django.Tasks", "OPTIONS": {"WORKERS": 2}}}

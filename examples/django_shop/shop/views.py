@@ -6,6 +6,7 @@ from django.views.decorators.cache import cache_page
 from limits import parse
 from limits.strategies import MovingWindowRateLimiter
 
+from quorate import NoEffect, TookEffect
 from quorate.django import member
 from quorate.limits import Storage
 
@@ -27,8 +28,11 @@ def orders(request):
     if not limiter.hit(ORDER_LIMIT, "orders", str(request.user.pk)):
         return HttpResponse("Too many orders. Please try again later.", status=429)
     order = form.save()
-    confirm.enqueue(order.pk)  # inside a transaction, do this in `transaction.on_commit`
-    member.calls.sell(order.item)
+    try:
+        confirm.enqueue(order.pk)  # inside a transaction, do this in `transaction.on_commit`
+        member.calls.sell(order.item)
+    except NoEffect as error:  # the order is saved, so the customer must not try again
+        raise TookEffect(f"order {order.pk} is saved, but incomplete: {error}") from error
     return redirect(f"/#order-{order.pk}")
 
 
