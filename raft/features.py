@@ -45,6 +45,9 @@ TRANSACTION_LEVEL = 8
 STOP_LEVEL = 8
 """The first level at which a configuration may have a root and a stop."""
 
+TIME_LEVEL = 8
+"""The first level at which the log tells the store the time of day."""
+
 HIGHEST_LEVEL = 10_000
 
 

@@ -124,6 +124,7 @@ class NodeActor(GeventActor, NodeView):
             measure=None if metrics is None else metrics.commands.measured,
             trace=trace,
         )
+        wall = wall or SystemWall()
         self._stack = build_stack(
             self._node,
             machine,
@@ -132,7 +133,7 @@ class NodeActor(GeventActor, NodeView):
             new_store=new_store,
             skipped=skipped,
             monitors=monitors,
-            wall=wall or SystemWall(),
+            wall=wall,
             notes=notes,
             accepted=accepted,
             make_spare=make_spare,
@@ -146,7 +147,10 @@ class NodeActor(GeventActor, NodeView):
         self._note_stored()
         self._restorer = runner.restorer(self.actor_ref, self.state_lock)
         ports = (clock, self._timer, transport, storage, self._stack.top, observer, self._restorer)
-        self._raft = server_actor(self._node, *ports, runner.lateness(self), self.state_lock, runner.slicer())
+        self._raft = server_actor(
+            self._node, *ports, runner.lateness(self), self.state_lock, runner.slicer(), wall=wall
+        )
+        self._timekeeper = self._raft.timekeeper
         self._raft.shared.on_unreadable = partial(_log_unreadable, id)
         self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
         self.actor_inbox.may_wait = partial(can_defer, self._node)
@@ -308,6 +312,8 @@ class NodeActor(GeventActor, NodeView):
         """Tell the member's other parts what the batch has changed."""
         if not self.has_replayed:
             self.check_replayed()
+        if not self._has_had_time:
+            self.check_time()
         if self._metrics is not None:
             self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
         self.signals.after_batch(self._node)

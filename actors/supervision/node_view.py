@@ -12,6 +12,7 @@ from quorate.raft.machines.revocations import Revocations
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.members.bootstrap import Bootstrapper
+from quorate.raft.members.timekeeper import AWAITED, Timekeeper
 from quorate.raft.membership import Configuration, Configurations
 from quorate.raft.node import Node
 from quorate.raft.status import Status
@@ -32,6 +33,8 @@ class NodeView:
     _clock: Clock
     _sessions: SessionMachine | None
     _replay: ReplayGuard | None
+    _timekeeper: Timekeeper
+    _has_had_time = False
     _frozen: tuple[int | None] | None = None  # `current_ms` as it was when the node came to be held
 
     def check_replayed(self) -> None:
@@ -64,7 +67,13 @@ class NodeView:
     def current_ms(self) -> int | None:
         """When that was, for any thread. It counts a leader's latest contact only once `staleness_ms` has."""
         frozen = self._frozen
+        if not self._has_had_time:
+            return None
         return self._node.reads.current_ms if frozen is None else frozen[0]
+
+    def check_time(self) -> None:
+        """Report `current_ms` once the keys that expired before the start are gone. Call this after a batch."""
+        self._has_had_time = self.staleness_ms() is not None and not self._timekeeper.is_awaited
 
     def follow_hold(self) -> None:
         """Keep `current_ms` from advancing while the node is held, since another cluster may take writes then."""
@@ -320,8 +329,9 @@ class NodeView:
         return "" if self._replay is None else self._replay.obstacle
 
     def why_machine_not_ready(self) -> str:
-        """Return why a typed machine keeps this member from being ready, or ""."""
-        return "" if self._replay is None else self._replay.why_not_ready()
+        """Return why a typed machine or the store keeps this member from being ready, or ""."""
+        reason = "" if self._replay is None else self._replay.why_not_ready()
+        return reason or (AWAITED if not self._has_had_time and self._timekeeper.is_awaited else "")
 
     @property
     def session_limits(self) -> SessionLimits | None:

@@ -12,9 +12,10 @@ from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.member.async_member import AsyncMember
 from quorate.member.member import Member
 from quorate.raft.errors import QuorateError
+from quorate.raft.machines.kv_commands import LIMITS_ROOT
 
 from .clients import AnyClient, Token, asyncio_calls, blocking_calls, client_for
-from .windows import MAX_TIMEOUT_S, ROOT, FixedWindow, MovingWindow, SlidingWindow, Window
+from .windows import MAX_TIMEOUT_S, FixedWindow, MovingWindow, SlidingWindow, Window
 
 
 class _BaseStorage:
@@ -95,11 +96,11 @@ class Storage(_BaseStorage, blocking.Storage, blocking.MovingWindowSupport, bloc
         run(Window(self._calls(), key, self._timeout).clear())
 
     def reset(self) -> int:
-        return run(self._calls().delete_prefix(ROOT, self._timeout))
+        return run(self._calls().delete_prefix(LIMITS_ROOT, self._timeout))
 
     def check(self) -> bool:
         try:
-            run(self._calls().get(ROOT, self._timeout))
+            run(self._calls().get(LIMITS_ROOT, self._timeout))
         except QuorateError:
             return False
         return True
@@ -142,11 +143,11 @@ class AsyncStorage(_BaseStorage, aio.Storage, aio.MovingWindowSupport, aio.Slidi
         await Window(await self._calls(), key, self._timeout).clear()
 
     async def reset(self) -> int:
-        return await (await self._calls()).delete_prefix(ROOT, self._timeout)
+        return await (await self._calls()).delete_prefix(LIMITS_ROOT, self._timeout)
 
     async def check(self) -> bool:
         try:
-            await (await self._calls()).get(ROOT, self._timeout)
+            await (await self._calls()).get(LIMITS_ROOT, self._timeout)
         except QuorateError:
             return False
         return True

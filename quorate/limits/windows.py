@@ -1,34 +1,38 @@
 """The three rate limiting strategies, on the key-value store.
 
-A hit is admitted by one increment, so contenders never overwrite each other. Time is measured only by TTLs, which run
-in log time: a host's clock affects the reset time that it reports, but never what it admits.
+A hit is admitted by one command, so contenders never overwrite each other. Time is measured only by TTLs: a host's
+clock affects the reset time that it reports, but never what it admits. The store never evicts a limit. While their
+space is full, it refuses new ones, and so do these classes.
 
-A fixed window is a counter with a TTL. The other two strategies keep a running *total* of the admitted cost, so each
-hit has a *position*: the total before it. They differ in how they find the position at which the window starts, and
-then increment the total up to that position plus the limit. A slow caller works with an outdated start, which only
-makes it stricter. The keys of a limit sort so that one short range query reads all that a hit needs:
+A fixed window is a counter with a TTL. A moving window is a key that the store maintains; see `kv_windows`. A sliding
+window keeps a running *total* of the admitted cost, so each hit has a *position*: the total before it. It finds the
+position at which the window starts, and then increments the total up to that position plus the limit. A slow caller
+works with an outdated start, which only makes it stricter. While a cluster is below feature level 8, moving windows
+work like that too. The keys of a limit sort so that one short range query reads all that a hit needs:
 
     count           the counter of a fixed window
     period          where the previous and the current period start; its TTL says when the next one is due
     total           the running total, whose TTL is renewed once per period
-    used/POSITION   hits from this position on may be in the moving window; it expires when they leave it
+    used/POSITION   below level 8: hits from this position on may be in the moving window; it expires when they leave it
+    window          the moving window
 """
 
 from __future__ import annotations
 
 import math
+import sys
 import time
 from hashlib import sha256
 from typing import NamedTuple
 
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import LeaseExpired
+from quorate.actors.errors import CommandRefused, LeaseExpired, StoreFull
+from quorate.client.store import updates
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.types import Item
 from quorate.raft.errors import InvalidConfig, OutcomeUnknown
-from quorate.raft.machines.kv_commands import EVICTABLE_ROOT
+from quorate.raft.machines.kv_commands import LIMITS_ROOT
 
-ROOT = EVICTABLE_ROOT + b"limits/"
 MAX_TIMEOUT_S = 60  # a total lives this much longer than its hits, so that it cannot start over in the middle of a call
 MAX_PERIOD_DAYS = 180  # a total lives for two periods, and a TTL is at most a year
 TTL_RESOLUTION_S = 0.001
@@ -64,7 +68,7 @@ class Window:
         self._deadline = Deadline(timeout)
         # Callers choose a part of the key, so it may have any length, and it may hold an address or an API key.
         digest = sha256(key.encode(errors="surrogatepass")).hexdigest()[:32]
-        self._prefix = ROOT + digest.encode() + b"/"
+        self._prefix = LIMITS_ROOT + digest.encode() + b"/"
 
     async def clear(self) -> None:
         await self._calls.delete_prefix(self._prefix, self._deadline.left_s)
@@ -81,7 +85,10 @@ class FixedWindow(Window):
     """Counts the hits of a period that begins with the first one."""
 
     async def add(self, expiry: int, amount: int) -> int:
-        return await self._calls.incr(self._prefix + b"count", amount, ttl=expiry, timeout=self._deadline.left_s)
+        try:
+            return await self._calls.incr(self._prefix + b"count", amount, ttl=expiry, timeout=self._deadline.left_s)
+        except StoreFull:
+            return sys.maxsize  # beyond any limit
 
     async def count(self) -> int:
         return int(await self._calls.get(self._prefix + b"count", self._deadline.left_s) or 0)
@@ -130,6 +137,28 @@ class MovingWindow(_RunningTotal):
     """Counts the hits of the last `expiry` seconds."""
 
     async def acquire(self, limit: int, amount: int) -> bool:
+        try:
+            is_admitted, cost, _ = await self._hit(amount, limit)
+        except StoreFull:
+            return False
+        except CommandRefused:
+            return await self._acquire_below_level_8(limit, amount)
+        return is_admitted or (not amount and cost <= limit)
+
+    async def stats(self) -> tuple[float, int]:
+        """Return the time of the oldest hit in the window, on this host's clock, and the cost of all hits in it."""
+        try:
+            _, cost, age_s = await self._hit(0, 0)
+        except CommandRefused:
+            return await self._stats_below_level_8()
+        # A hit counts through the final millisecond of its period.
+        return time.time() - age_s + (TTL_RESOLUTION_S if cost else 0), cost
+
+    async def _hit(self, amount: int, limit: int) -> tuple[bool, int, float]:
+        key = self._prefix + b"window"
+        return await updates.hit(self._calls, key, self._expiry, amount, limit, self._deadline.left_s)
+
+    async def _acquire_below_level_8(self, limit: int, amount: int) -> bool:
         while True:
             state = await self._read()
             maximum = self._start(state) + limit
@@ -144,8 +173,7 @@ class MovingWindow(_RunningTotal):
             if await self._add(amount, maximum):
                 return True
 
-    async def stats(self) -> tuple[float, int]:
-        """Return the time of the oldest hit in the window, on this host's clock, and the cost of all hits in it."""
+    async def _stats_below_level_8(self) -> tuple[float, int]:
         state = await self._read()
         if state.oldest_use is None:
             return time.time(), 0
@@ -175,7 +203,10 @@ class SlidingWindow(_RunningTotal):
             if state.position + amount > maximum:
                 return False
             if not periods.is_stored:
-                await self._begin_period(state, periods.previous, ttl=periods.left_s + self._expiry)
+                try:
+                    await self._begin_period(state, periods.previous, ttl=periods.left_s + self._expiry)
+                except StoreFull:
+                    return False
             elif await self._add(amount, maximum):
                 return True
 

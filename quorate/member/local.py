@@ -89,7 +89,7 @@ class LocalState:
             return None
         store = replica.store
         if type(store) is KeyValue:  # a subclass may answer queries in its own way
-            return partial(replica.state_lock.read, KeyValue._value_of, store)
+            return partial(replica.state_lock.read, KeyValue._live_value_of, store)
         return lambda key: replica.state_lock.read(_stored_value, replica, kv_commands.get(key))
 
 

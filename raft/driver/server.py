@@ -10,6 +10,7 @@ from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
+from ..members.timekeeper import AWAITED, Timekeeper
 from ..messages import Append
 from ..node import Node
 from ..quorum import majority
@@ -17,7 +18,7 @@ from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
 from .machine_reads import RESTORING
 from .ports import Slicer
-from .requests import Backup, ProposeAll
+from .requests import Backup, ProposeAll, ReadAll
 from .restoring import Restoration
 from .shared_snapshots import SharedSnapshots
 from .snapshot_schedule import SnapshotScheduler
@@ -36,18 +37,21 @@ _STUCK = "the feature level is too low to serve, and {} keeps it from rising, si
 class SharingActor(RaftActor):
     """An actor whose state machine other threads may read. It applies entries only while it holds `lock`, if any.
 
-    It holds proposals until the log has the minimum feature level (see `features.py`), and serves nothing but backups
-    and removals while its cluster yields (contract M19). While the node `is_held`, it serves no command and no read.
+    It holds proposals until the log has the minimum feature level (see `features.py`) and the time (`timekeeper.py`).
+    It serves nothing but backups and removals while its cluster yields (contract M19). While the node `is_held`, it
+    serves no command and no read.
 
     Attributes:
         min_disks: how many voters must have a command before it is answered, even if fewer are a majority (M24).
     """
 
-    __slots__ = ("_backlog", "_exposed", "min_disks", "shared")  # see `TypedActor`
+    __slots__ = ("_backlog", "_exposed", "_timed_term", "min_disks", "shared", "timekeeper")  # see `TypedActor`
     starts_slowly = False  # see `backlog.py`
 
-    def __init__(self, lock, *args, **features) -> None:
-        super().__init__(*args, **features)
+    def __init__(self, lock, *args, timekeeper: Timekeeper, duties, **features) -> None:
+        super().__init__(*args, duties=duties + [timekeeper], **features)
+        self.timekeeper = timekeeper
+        self._timed_term = 0  # the last term in which the store was found to know the time
         self._backlog = Backlog(self.node, features["snapshots"], self._clock)
         self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
         self._reads.add_backup = self.shared.add_backup
@@ -67,6 +71,17 @@ class SharingActor(RaftActor):
             refusal = TransferInProgress.received(pause, {"target": self.node.id})
             proposal.settle(refusal, None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
+            self._held.append(proposal)
+        else:
+            self._propose_in_time(proposal, now)
+
+    def _propose_in_time(self, proposal: "Propose | ProposeAll", now: int) -> None:
+        try:
+            is_timed = self.timekeeper.prepare(proposal.commands, now)
+        except ProposalRefused as refusal:
+            proposal.settle(refusal, None, 0, len(proposal.commands))
+            return
+        if not is_timed:
             self._held.append(proposal)
         elif self.node.leading is None or (
             self.node.log.applied_index == self.node.log.last_index
@@ -144,6 +159,9 @@ class SharingActor(RaftActor):
         node = self.node
         return node.configuration.feature_level < node.features.minimum and node.leading is not None
 
+    def _may_release(self, now: int) -> bool:
+        return not (self._must_hold(now) or self.timekeeper.is_polling(now))
+
     def _release(self, now: int) -> None:
         held, self._held = self._held, []
         for proposal in held:
@@ -153,7 +171,7 @@ class SharingActor(RaftActor):
 
     def on_drained(self) -> None:
         """End the batch. Held proposals are appended first if they may be, and refused if it ends the leadership."""
-        if self._held and self._now is not None and not self._must_hold(self._now):
+        if self._held and self._now is not None and self._may_release(self._now):
             self._release(self._now)
         super().on_drained()
         while self._exposed and not self._is_exposed(self._exposed[0][0], len(self._exposed[0][1])):
@@ -206,7 +224,22 @@ class SharingActor(RaftActor):
             if read is not None and not isinstance(read, Backup):
                 answer.error = ReadFailed(HELD)
                 answer.value = None
+        elif answer.error is None and self._timed_term != self.node.term:
+            self._refuse_if_untimed(answer)
         super()._answer(answer)
+
+    def _refuse_if_untimed(self, answer) -> None:
+        """Refuse a confirmed read of the store while that may have keys which expired without a leader."""
+        _, read = self._asked.get(answer.ticket, (None, None))
+        if read is None or isinstance(read, Backup):
+            return
+        queries = read.queries if isinstance(read, ReadAll) else [read.query]
+        if not self.timekeeper.is_awaited:
+            if self.node.log.term_at(self.node.log.applied_index) == self.node.term:
+                self._timed_term = self.node.term
+        elif any(map(self._machine.reads_store, queries)):
+            answer.error = ReadFailed(AWAITED)
+            answer.value = None
 
     def _on_snapshot_saved(self, message, now: int) -> None:
         assert self.snapshots is not None
@@ -493,7 +526,7 @@ class TypedActor(SharingActor):
             self._refuse_held(self.node.now)
         else:
             self._held_ms = None
-        if self._held and not self._must_hold(self.node.now):
+        if self._held and self._may_release(self.node.now):
             self._wake()
         elif work.is_busy:
             self._wake_by(work.due_ms)
@@ -556,12 +589,12 @@ def _may_raise(machine, clock):
 
 
 def server_actor(
-    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None, slicer=None
+    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None, slicer=None, *, wall
 ) -> SharingActor:
     """Return an actor that uses these ports (see `ports.py`).
 
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
-    hold it too.
+    hold it too. `wall` is described in `Timekeeper`.
     """
     duties: "list[object]" = []
     sessions = machine.sessions if hasattr(machine, "wall") else None  # see `TypedActor`
@@ -590,6 +623,7 @@ def server_actor(
         restoration=Restoration(node, machine, storage, restorer, clock, snapshots),
         snapshots=snapshots,
         duties=duties,
+        timekeeper=Timekeeper(node, machine, clock, wall),
         failover=FastFailover(node),
         is_late=is_late,
     )

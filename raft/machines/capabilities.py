@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-    from .protocols import NumberingMachine, SnapshotMachine, TimedMachine, TypedMachine
+    from .protocols import ClockedStore, NumberingMachine, SnapshotMachine, TimedMachine, TypedMachine
 
 WRAPPER_LEVEL = 8
 """The first feature level that a store learns although its wrapper does not pass attributes on."""
@@ -112,9 +112,20 @@ class Capabilities:
 
     def _tell_inner_store(self, level: int) -> None:
         if level >= WRAPPER_LEVEL:
-            for inner in getattr(self._machine, "__dict__", {}).values():
-                if hasattr(type(inner), "__quorate_level__"):
-                    inner.__quorate_level__(level)
+            for inner in self._inner_with("__quorate_level__"):
+                inner.__quorate_level__(level)
+
+    def _inner_with(self, name: str) -> "list[Any]":
+        return [inner for inner in getattr(self._machine, "__dict__", {}).values() if hasattr(type(inner), name)]
+
+    @property
+    def clocked(self) -> "ClockedStore | None":
+        """The machine if it is the store, or the store in a wrapper that does not pass attributes on."""
+        if self.method("__quorate_time__"):
+            store: ClockedStore = self._machine
+            return store
+        stores = self._inner_with("__quorate_time__") if self.is_named_as_store else []
+        return stores[0] if stores else None
 
     @property
     def is_named_as_store(self) -> bool:

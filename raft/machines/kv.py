@@ -2,7 +2,7 @@
 
 A get can be sent as a query, which needs no log entry, or applied as a command like the others. Other queries ask for a
 range of keys, or wait for changes. `kv_queues` has the commands and queries for work queues, `kv_updates` the
-increment, and `kv_eviction` the keys that a cache uses.
+increment, `kv_eviction` the keys that a cache uses, and `kv_deadlines` the wall clock.
 
 From feature level 5 on, every store counts revisions, and has puts with a TTL, range deletion and a quota. Below that
 level, or if another machine contains it and does not tell it the level, the store behaves as in release 0.1: it starts
@@ -10,7 +10,7 @@ counting at the first transaction or lease command, and until then its state and
 releases. A new cluster begins with a transaction, so its revisions count from the first write at any level.
 """
 
-from . import kv_history, kv_history_details, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
+from . import kv_history, kv_leases, kv_quota, kv_ranges, kv_snapshot, kv_transactions, result_codec
 from .kv_commands import (
     CACHE_LEVEL,
     CAS,
@@ -21,9 +21,11 @@ from .kv_commands import (
     EVICTABLE_ROOT,
     FULL_USAGE,
     GET,
+    GET_USED,
     GRANT,
     KEEP_ALIVE,
     LEASES,
+    LIMITS_ROOT,
     MAX_KEY_BYTES,
     MAX_VALUE_BYTES,
     PUT,
@@ -39,7 +41,6 @@ from .kv_commands import (
     MalformedCommand,
     OutOfBounds,
     decode,
-    decode_runs,
     encode_pairs,
     put_in,
 )
@@ -54,12 +55,13 @@ from .kv_outcomes import NO_LEASE as NO_LEASE
 from .kv_outcomes import Result as Result
 from .kv_quota import KEY_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES, UNLIMITED, UNSET, size_of
 from .kv_ranges import Order
-from .kv_view import FIRST_SUFFIX, UNCOUNTED, View, revision_in
+from .kv_restore import Restored
+from .kv_view import UNCOUNTED, View, revision_in
 from .kv_watchers import Watcher
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable
     from typing import Any
 
     from .kv_eviction import EvictableKeys
@@ -78,8 +80,7 @@ _FIRST_COMMAND = kv_transactions.encode([(kv_transactions.ABSENT, b"quorate.new-
 # Indexed keys lie between `EVICTABLE_ROOT` and this. Two comparisons are faster than `startswith`.
 _AFTER_QUEUES = QUEUE_ROOT[:-1] + b"0"
 _MAX_PUT_BYTES = KEY_OVERHEAD_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES
-# An election loses the time since the last entry. A quiet site that deploys daily would keep its sessions for ever.
-_MAX_IDLE_MS = 60_000
+_MAX_SKIPPED = 4096  # overdue keys in one range query
 
 
 class KeyValue:
@@ -146,6 +147,14 @@ class KeyValue:
             return 0, kv_quota.default_budget(self.quota_bytes), 0
         return evictable.size_bytes, self._budget_of(evictable), evictable.evictions
 
+    def group_usage(self) -> "list[tuple[bytes, int, int, int, int]]":
+        """Return the name, size, budget, evictions and losses of the groups of evictable keys, sorted.
+
+        Losses are evicted sessions that were in use, evicted results of tasks, and refused writes of rate limits. The
+        empty name stands for keys without a group, and for groups beyond the largest and the first to lose keys.
+        """
+        return [] if self._evictable is None else self._evictable.usage(self._budget_of(self._evictable))
+
     def _quota_usage(self) -> "tuple[int, int, int, int | None]":
         return self.used_bytes, len(self._values), self.lease_count, self.quota_bytes
 
@@ -168,6 +177,23 @@ class KeyValue:
             self._replace_history(History(self.revision + 1))
         if level >= COUNTING_LEVEL:
             self._history.record_details()
+
+    def __quorate_time__(self, term: int, earliest_ms: int, latest_ms: int) -> None:
+        """Adopt the bounds in a `TIME` entry. The first such entry switches on what feature level 8 has changed."""
+        from .kv_deadlines import TimedLeases  # it imports the queues
+
+        if not isinstance(self._leases, TimedLeases):
+            self.__quorate_level__(max(self._entry_level, COUNTING_LEVEL))
+            self._leases = TimedLeases.succeeding(self._leases, latest_ms)
+            self._history.set_evictable_apart()
+            if self._evictable is not None:
+                self._evictable.tell_kinds_apart()
+        self._leases.set_time(term, earliest_ms, latest_ms)
+        KeyValue.pass_time(self, self._now_ms)
+
+    def __quorate_awaits_time__(self, term: int) -> bool:
+        """Whether keys may have expired before this term began."""
+        return self._leases.term != term and len(self._leases) > self._leases.counts[GRANTED]
 
     def __quorate_setup__(self, level: int, is_first: bool) -> "bytes | None":
         """Return the command that the leader should propose to set up a new cluster, or None."""
@@ -192,7 +218,8 @@ class KeyValue:
         """
         self._history.transaction = 0
         put = put_in(command)
-        if put is not None and not self._leases.by_id and not 0 < self._quota_bytes < self._key_bytes + _MAX_PUT_BYTES:
+        is_roomy = self._evictable is None and not 0 < self._quota_bytes < self._key_bytes + _MAX_PUT_BYTES
+        if put is not None and is_roomy and not self._leases.by_id:
             self._put(put[0], put[1])  # the hot path: no lease can end, and any put fits
             result = _DONE
         elif put is not None:
@@ -211,7 +238,11 @@ class KeyValue:
     def _can_put_all(self, count: int, size_bytes: int) -> bool:
         """Whether `_put_all` may take these puts: they certainly fit, and concern no lease and no watcher."""
         most_bytes = self._key_bytes + count * KEY_OVERHEAD_BYTES + size_bytes + _MAX_PUT_BYTES
-        return not (self._leases.by_id or self._history.index.watchers or 0 < self._quota_bytes < most_bytes)
+        if self._leases.by_id or self._history.index.watchers or 0 < self._quota_bytes < most_bytes:
+            return False
+        limits_bytes = 0 if self._evictable is None else self._evictable.limits_bytes
+        limits_bytes += count * (KEY_OVERHEAD_BYTES + LEASE_OVERHEAD_BYTES) + size_bytes
+        return self._leases.clock is None or limits_bytes <= self.eviction_usage()[1]
 
     def _put_all(self, pairs: "list[tuple[bytes, bytes]]") -> None:
         """Store keys and values, as if each pair were a command."""
@@ -244,6 +275,7 @@ class KeyValue:
                 return _DONE
         decoded = decode(command)
         operation, key = decoded.operation, decoded.key
+        self._end_overdue([key])
         held = self._value_of(key)
         if operation == CAS and held != decoded.expected:
             return Result(CONFLICT, held)
@@ -256,10 +288,11 @@ class KeyValue:
     def _apply_update(self, command: bytes) -> Result:
         from . import kv_updates  # imported lazily, like the queues
 
-        update = kv_updates.decode(command)
-        put, result = update.resolve(self._value_of(update.key), self._leases.of.get(update.key, 0))
+        update = kv_updates.decode(command, self._leases.clock is not None)
+        self._end_overdue([update.key])
+        put, result = update.resolve(self)
         if put is not None:
-            refusal = self._refusal(self._growth_bytes([put]))
+            refusal = self._refusal_of([put])
             if refusal is not None:
                 return refusal
             self._operate(*put)
@@ -268,12 +301,21 @@ class KeyValue:
     def _put_if_fits(self, key: bytes, value: bytes) -> Result:
         # The exact growth is costly, so it is computed only close to the quota.
         leases_bytes = LEASE_OVERHEAD_BYTES * len(self._leases.by_id)
-        if 0 < self._quota_bytes < self._key_bytes + leases_bytes + KEY_OVERHEAD_BYTES + len(key) + len(value):
-            refusal = self._refusal(self._growth_bytes([(PUT, key, value, 0)]))
+        most_bytes = self._key_bytes + leases_bytes + KEY_OVERHEAD_BYTES + len(key) + len(value)
+        if 0 < self._quota_bytes < most_bytes or (self._evictable is not None and key.startswith(LIMITS_ROOT)):
+            refusal = self._refusal_of([(PUT, key, value, 0)])
             if refusal is not None:
                 return refusal
         self._put(key, value)
         return _DONE
+
+    def _refusal_of(self, operations: "list[Operation]") -> "Result | None":
+        """Return the result of operations that do not fit the quota, or the space for limits; else None."""
+        refusal = self._refusal(self._growth_bytes(operations)) if self._quota_bytes else None
+        if refusal is not None or self._evictable is None:
+            return refusal
+        problem = self._evictable.refusal(operations, self._budget_of(self._evictable))
+        return None if problem is None else Result(INVALID, None, problem)
 
     def _refusal(self, growth_bytes: int) -> "Result | None":
         """Return the result of a write that would grow the store beyond its quota; None if the write may proceed."""
@@ -307,6 +349,8 @@ class KeyValue:
                 break
             keys.append(key)
         next_key = keys.pop() if len(keys) > limit else None
+        self._end_overdue(keys)
+        keys = [key for key in keys if key in self._values]
         for key in keys:
             self._delete(key)
         return len(keys), next_key
@@ -319,18 +363,26 @@ class KeyValue:
         self._now_ms = now_ms
         # Snapshots do not record an open transaction, and a subclass's own commands may not go through `apply`.
         self._history.transaction = 0
-        if self._leases.by_id:
+        if self._leases.by_id or self._leases.overdue_ms:
             is_paced = self._entry_level >= kv_leases.PACED_LEVEL
             for key in self._leases.expire(now_ms, is_paced):
                 self._delete(key)
+
+    def _end_overdue(self, keys: "Iterable[bytes]", ids: "Iterable[int]" = ()) -> None:
+        """Before a command sees these keys and leases, remove those that have expired."""
+        leases = self._leases
+        if leases.overdue_ms:
+            for id in [leases.of.get(key, 0) for key in keys] + list(ids):
+                if leases.is_overdue(id):
+                    for key in leases.end(id) or ():
+                        self._delete(key)
+            self._history.transaction = 0
 
     def due_ms(self) -> "int | None":
         """Return the log time at which the store needs an entry, for a lease to expire; None if it has no lease."""
         due_ms = self._leases.due_ms
         if due_ms is not None and due_ms <= self._now_ms:
             return self._now_ms + 1  # the last entry has left some over, and a leader stamps each due time only once
-        if due_ms is not None and self._leases.counts[EXEMPT]:
-            return min(due_ms, self._now_ms + _MAX_IDLE_MS)
         return due_ms
 
     def _apply_counted(self, command: bytes) -> Result:
@@ -349,6 +401,7 @@ class KeyValue:
             if leases.counts[GRANTED] >= kv_leases.MAX_LEASES:
                 return Result(CROWDED, kv_leases.MAX_LEASES)
             return self._refusal(LEASE_OVERHEAD_BYTES) or Result(DONE, (leases.grant(number, self._now_ms), number))
+        self._end_overdue((), [number])
         if operation == KEEP_ALIVE:
             ttl_ms = leases.keep_alive(number, self._now_ms)
             return Result(NO_LEASE, number) if ttl_ms is None else Result(DONE, (number, ttl_ms))
@@ -362,6 +415,9 @@ class KeyValue:
             self.revision = FIRST_REVISION
 
     def _transact(self, conditions: "list[Condition]", then: "list[Operation]", otherwise: "list[Operation]") -> Result:
+        if self._leases.overdue_ms:
+            keys = [each[1] for each in conditions] + [each[1] for each in then + otherwise]
+            self._end_overdue(keys, [each[3] for each in then + otherwise if each[0] == PUT])
         holds = all(self._holds(*condition) for condition in conditions)
         operations = then if holds else otherwise
         for kind, _, _, lease in operations:
@@ -373,7 +429,7 @@ class KeyValue:
                 f"its gets would return {size_bytes} bytes; at most {kv_transactions.MAX_ANSWER_BYTES} are allowed"
             )
             return Result(INVALID, None, problem)
-        refusal = self._refusal(self._growth_bytes(operations)) if self._quota_bytes else None
+        refusal = self._refusal_of(operations)
         if refusal is not None:
             return refusal
         done = [self._operate(*operation) for operation in operations]
@@ -467,12 +523,25 @@ class KeyValue:
 
     def _get_evictable(self) -> "EvictableKeys":
         if self._evictable is None:
-            self._evictable = _new_evictable(self._values)
+            from .kv_eviction import EvictableKeys  # imported lazily, because most stores have no cache
+
+            self._evictable = EvictableKeys(self._values, UNSET, 0, self._leases.clock and (0, {}, {}))
             self._evictable.adopt(self._order.since(EVICTABLE_ROOT))  # also those from a lower level
         return self._evictable
 
     def _evict_from(self, evictable: "EvictableKeys") -> None:
         evictable.evict(self._budget_of(evictable), self._delete)
+
+    def _are_limits_full(self) -> bool:
+        return self._evictable is not None and self._evictable.are_limits_full(self._budget_of(self._evictable))
+
+    def _wants_use(self, key: bytes) -> bool:
+        evictable = self._evictable
+        return evictable is not None and key in self._values and evictable.wants_use(key, self._budget_of(evictable))
+
+    def _use(self, key: bytes) -> None:
+        if self._wants_use(key):
+            self._get_evictable().use(key)
 
     def _renew_lease_of(self, key: bytes) -> bool:
         """Renew a key's lease, and return whether it has one."""
@@ -480,7 +549,9 @@ class KeyValue:
 
     def _get_queues(self) -> "Queues":
         if self._work_queues is None:
-            self._work_queues = _new_queues(self._values)
+            from .kv_queues import Queues  # likewise
+
+            self._work_queues = Queues(self._values)
         return self._work_queues
 
     def _keep(self, key: bytes) -> None:
@@ -491,6 +562,13 @@ class KeyValue:
     def _value_of(self, key: bytes) -> "bytes | None":
         held = self._values.get(key)
         return held and held[:-8]
+
+    def _live_value_of(self, key: bytes) -> "bytes | None":
+        """Like `_value_of` for a query, which cannot remove an overdue key."""
+        held = self._values.get(key)
+        if held is None or (self._leases.overdue_ms and self._leases.is_overdue(self._leases.of.get(key, 0))):
+            return None
+        return held[:-8]
 
     def _revision_of(self, key: bytes) -> int:
         held = self._values.get(key)
@@ -508,7 +586,7 @@ class KeyValue:
         revision, a list of items, and the first key that was left out (None if there is none). Each item is a key, its
         value, the revision of its last change, and its lease (0 for none). For `kv_leases.listing`, see `Leases.page`.
         For `kv_commands.usage`, it holds `used_bytes`, the numbers of keys and of leases, and `quota_bytes`. For
-        `FULL_USAGE`, `eviction_usage` follows.
+        `FULL_USAGE`, `eviction_usage` follows. For `GET_USED`, it holds the value and whether to send a `Use`.
         """
         try:
             if query and query[0] == RANGE:
@@ -520,6 +598,9 @@ class KeyValue:
                 return Result(DONE, self._quota_usage())
             if query == FULL_USAGE:
                 return Result(DONE, self._quota_usage() + self.eviction_usage())
+            if query and query[:2] == GET_USED:
+                value = self._live_value_of(query[2:])
+                return Result(DONE, (value, value is not None and self._wants_use(query[2:])))
             if query and query[:2] == QUEUE_PREFIX:
                 return self._get_queues().read(query)
             decoded = decode(query)
@@ -527,16 +608,19 @@ class KeyValue:
             return Result(INVALID, None, str(error))
         if decoded.operation != GET:
             return Result(INVALID, None, "only a get is a query; what changes the store is a command")
-        held = self._values.get(decoded.key)
-        return Result(DONE, held and held[:-8])
+        return Result(DONE, self._live_value_of(decoded.key))
 
     def _range(self, start: bytes, end: "bytes | None", limit: int) -> "tuple[int, list[Any], bytes | None]":
         items: list[Any] = []
-        size_bytes = 0
+        size_bytes = skipped = 0
+        leases = self._leases
         for key in self._order.since(start):
             if end is not None and key >= end:
                 break
-            if len(items) == limit or size_bytes >= kv_ranges.MAX_ANSWER_BYTES:
+            if leases.overdue_ms and skipped < _MAX_SKIPPED and leases.is_overdue(leases.of.get(key, 0)):
+                skipped += 1
+                continue
+            if len(items) == limit or size_bytes >= kv_ranges.MAX_ANSWER_BYTES or skipped == _MAX_SKIPPED:
                 return self.revision, items, key
             items.append(self._item(key))
             size_bytes += len(key) + len(items[-1][1])
@@ -619,14 +703,12 @@ class KeyValue:
         view = View(self._order, self._values, self._views)
         if not self.revision:
             return encode_pairs(view.pairs())
-        leases, history = self._leases, self._history
-        count, items = len(self._values), view.items(leases.of.copy())
         quota_bytes = self._quota_bytes if self._level >= COUNTING_LEVEL else None
-        details = () if quota_bytes is None else kv_history_details.encode(history)
-        eviction = None if self._evictable is None else (self._evictable.budget_bytes, self._evictable.evictions)
-        return kv_snapshot.encode(
-            leases.last, leases.items(), history.first, history.items(), count, items, quota_bytes, details, eviction
-        )
+        evictable, eviction = self._evictable, None
+        if evictable is not None:
+            eviction = evictable.budget_bytes, evictable.evictions, self._leases.clock and evictable.records()
+        items = view.items(self._leases.of.copy())
+        return kv_snapshot.encode(self._leases, self._history, len(self._values), items, quota_bytes, eviction)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
         """Replace the contents with a snapshot, which may be split into chunks anywhere.
@@ -634,55 +716,20 @@ class KeyValue:
         Raises:
             MalformedCommand: the bytes are not a snapshot; the contents are unchanged.
         """
-        begin, chunks = _begin_of(chunks)
-        if b"\x80" <= begin < b"\x90":  # a msgpack map, in a snapshot from before the members agreed on a machine
-            raise MalformedCommand("the snapshot is a typed machine's; start this member with the cluster's machine")
-        leases, history = Leases(), History(FIRST_REVISION + 1)
-        values: dict[bytes, bytes] = {}
-        order = Order(values)
-        queues = None
-        evictable = None
-        quota_bytes = None
-        key_bytes = 0
-        has_uncounted = False
-        # Work as the chunks are consumed and leave little for the end, so that the caller can do other work between
-        # chunks.
-        if begin == kv_snapshot.MARK[:2]:
-            quota_bytes, eviction, leases, history, runs = kv_snapshot.decode_runs(chunks)
-            if eviction is not None:
-                evictable = _new_evictable(values, *eviction)
-            # Summaries let a watch start before the oldest retained change.
-            oldest = min([history.first] + [summary.first for summary in history.summaries])
-            for keys, held in runs:
-                order.add_next(keys)
-                values.update(zip(keys, held))
-                queues = _indexed(queues, keys, values)
-                if evictable is not None and keys[-1] >= EVICTABLE_ROOT:
-                    evictable.adopt(keys)
-                key_bytes += (KEY_OVERHEAD_BYTES - 8) * len(keys) + sum(map(len, keys)) + sum(map(len, held))
-                if oldest == FIRST_REVISION + 1 and not has_uncounted:
-                    has_uncounted = any(value.endswith(FIRST_SUFFIX) for value in held)
-            self.revision = history.next - 1
-        else:
-            for keys, found, _ in decode_runs(chunks, 0, 0):
-                order.add_next(keys)
-                values.update(zip(keys, [value + UNCOUNTED for value in found]))
-                queues = _indexed(queues, keys, values)
-                key_bytes += KEY_OVERHEAD_BYTES * len(keys) + sum(map(len, keys)) + sum(map(len, found))
-            has_uncounted = True
-            self.revision = 0
+        restored = Restored(chunks)
         # The format says on which side of the switch the snapshot was taken.
-        self._level = min(self._level, COUNTING_LEVEL - 1) if quota_bytes is None else COUNTING_LEVEL
-        self._quota_bytes = quota_bytes or UNSET
-        self._key_bytes = key_bytes
-        self._has_uncounted_changes = has_uncounted
-        self._values = values
+        self._level = min(self._level, COUNTING_LEVEL - 1) if restored.quota_bytes is None else COUNTING_LEVEL
+        self.revision = restored.revision
+        self._quota_bytes = restored.quota_bytes or UNSET
+        self._key_bytes = restored.key_bytes
+        self._has_uncounted_changes = restored.has_uncounted_changes
+        self._values = restored.values
         self._order.close()
-        self._order = order
-        self._leases = leases
-        self._evictable = evictable
-        self._replace_history(history)
-        self._replace_queues(queues)
+        self._order = restored.order
+        self._leases = restored.leases
+        self._evictable = restored.evictable
+        self._replace_history(restored.history)
+        self._replace_queues(restored.queues)
         self._views = []  # existing views keep the old contents, which no longer change
 
     def skip_numbers(self, count: int, floor: int = 0) -> None:
@@ -698,7 +745,11 @@ class KeyValue:
         self._count()
         self.revision = max(self.revision + count, floor)
         self._leases.last = max(self._leases.last + count, floor)
-        self._replace_history(History(self.revision + 1, self._history.is_detailed))
+        history = History(self.revision + 1, self._history.is_detailed)
+        if self._leases.clock is not None:
+            history.evictable = History(history.first, True)
+            self._leases.term = 0  # the new cluster counts its own
+        self._replace_history(history)
 
     def _reset(self) -> None:
         """Become a new store that was never told a level."""
@@ -721,41 +772,3 @@ def tables_of(store: object) -> "list[object]":
     if not isinstance(store, KeyValue):
         return []
     return [store._values, store._order, store._leases, store._evictable, store._work_queues]
-
-
-def _new_queues(values: "dict[bytes, bytes]") -> "Queues":
-    from .kv_queues import Queues  # imported lazily, because most stores have no queue
-
-    return Queues(values)
-
-
-def _new_evictable(values: "dict[bytes, bytes]", budget_bytes: int = UNSET, evictions: int = 0) -> "EvictableKeys":
-    from .kv_eviction import EvictableKeys  # likewise
-
-    return EvictableKeys(values, budget_bytes, evictions)
-
-
-def _indexed(queues: "Queues | None", keys: "list[bytes]", values: "dict[bytes, bytes]") -> "Queues | None":
-    """Pass a sorted run of restored keys to the queues, and return those."""
-    if keys[0] < _AFTER_QUEUES and keys[-1] >= QUEUE_ROOT:
-        for key in keys:
-            if key.startswith(QUEUE_ROOT):
-                queues = queues or _new_queues(values)
-                queues.follow(key, 1)
-    return queues
-
-
-def _begin_of(chunks: "Iterable[bytes]") -> "tuple[bytes, Iterator[bytes]]":
-    """Return the first two bytes (fewer if the data is shorter), and all the chunks, including those bytes."""
-    rest = iter(chunks)
-    begin = b""
-    for chunk in rest:
-        begin += chunk
-        if len(begin) >= 2:
-            break
-    return begin[:2], _with(begin, rest)
-
-
-def _with(begin: bytes, rest: "Iterator[bytes]") -> "Iterator[bytes]":
-    yield begin
-    yield from rest

@@ -2,9 +2,12 @@
 
 The history is part of every snapshot, and has the same limits on every member. A query for changes consists of the byte
 `CHANGES`, a key, one byte of flags, and the 8-byte start revision. Release 0.1 rejects every flag but `PREFIX`.
+
+From feature level 8 on, evictable keys have a second history, so that a busy cache cannot push other changes out.
 """
 
-from .kv_commands import CHANGES, MalformedCommand, check_end, key_field, take_key, take_number
+from .kv_commands import CHANGES, EVICTABLE_ROOT, MalformedCommand, check_end, key_field, take_key, take_number
+from .kv_ranges import bisect_left
 from .kv_summary import Summary, summarize
 from .kv_transactions import number_field, take_revision
 from .kv_watch_index import WatchIndex
@@ -31,6 +34,8 @@ MAX_REPORTED = 1024  # changes per response
 MAX_REPORTED_BYTES = 1024 * 1024  # a response ends with the change that reaches this size
 
 FIRST_REVISION = 1  # the revision of the store and of its existing keys when counting starts
+
+_AFTER_EVICTABLE = EVICTABLE_ROOT[:-1] + b"0"  # two comparisons are faster than `startswith`
 
 # The flags of a query.
 PREFIX = 1  # the key is a prefix
@@ -87,9 +92,10 @@ class History:
         first: the revision of the next change.
 
     Attributes:
-        first: the revision of the oldest retained change, or of the next change if the history is empty.
-        next: the revision of the next change.
-        first_previous: the oldest revision whose previous value is retained.
+        first: the revision from which all changes are retained.
+        next: the revision after the last change, including those passed on to `evictable`.
+        evictable: the history that takes the changes of evictable keys, which leaves gaps in this one; or None.
+        first_previous: the revision from which previous values are retained.
         checkpoint: the revision of the first change after the last checkpoint.
         summaries: of consecutive runs of changes, up to `checkpoint`.
         is_detailed: whether previous values, transactions and summaries are recorded.
@@ -103,7 +109,9 @@ class History:
         self.is_detailed = is_detailed
         self.transaction = 0
         self.index = WatchIndex()
+        self.evictable: History | None = None
         # One item per change from `first` on. Separate lists are cheaper to measure, trim and copy than one of tuples.
+        self._revisions: list[int] = []
         self._keys: list[bytes] = []
         self._values: list[bytes | None] = []
         self._transactions: list[int] = []
@@ -111,31 +119,35 @@ class History:
         self._bytes = 0
         self._previous_bytes = 0
         self._older_bytes = 0  # the part of `_bytes` that precedes `checkpoint`
-        self._due = self._due_bytes = 0  # no checkpoint or trimming is due while `next` and `_bytes` are below these
+        self._due = self._due_bytes = 0  # no checkpoint or trimming is due while the count and `_bytes` are below these
         self._horizon = first  # clients that are behind this revision need a progress response
 
     @staticmethod
     def restored(
-        first: int,
+        bounds: "tuple[int, int, int, int]",
+        revisions: "list[int]",
         changes: "list[Change]",
         transactions: "list[int]",
         previous: "list[bytes | None]",
-        checkpoint: int,
         summaries: "list[Summary]",
     ) -> "History":
-        """Return a detailed history with these contents. `previous` belongs to the last changes."""
-        history = History(first, True)
-        history.next = first + len(changes)
-        history.first_previous = history.next - len(previous)
-        history.checkpoint = checkpoint
+        """Return a detailed history with these contents.
+
+        Args:
+            bounds: `first`, `next`, `first_previous` and `checkpoint`.
+            previous: belongs to the last changes.
+        """
+        history = History(bounds[0], True)
+        _, history.next, history.first_previous, history.checkpoint = bounds
         history.summaries = summaries
+        history._revisions = revisions
         history._keys = [key for key, _ in changes]
         history._values = [value for _, value in changes]
         history._transactions = transactions
         history._previous = previous
         history._bytes = history._oldest_bytes(len(changes))
         history._previous_bytes = _total_bytes(previous)
-        history._older_bytes = history._oldest_bytes(checkpoint - first)
+        history._older_bytes = history._oldest_bytes(history._count_before(history.checkpoint))
         history._trim_summaries()
         return history
 
@@ -147,34 +159,56 @@ class History:
             self.checkpoint = self._horizon = self.first
             self._older_bytes = self._due = 0
 
+    def set_evictable_apart(self) -> None:
+        """Pass the changes of evictable keys to a history of their own from now on."""
+        # Snapshots now record these numbers, and a member that has restored an earlier one knows none below `first`.
+        self._transactions = [transaction and max(transaction, self.first) for transaction in self._transactions]
+        self.evictable = History(FIRST_REVISION + 1, True)
+        self.wake_all()
+
+    def parts_for(self, key: bytes, is_prefix: bool) -> "tuple[History, ...]":
+        """Return the histories that may have changes to a key or prefix."""
+        may_match = key.startswith(EVICTABLE_ROOT) or (is_prefix and EVICTABLE_ROOT.startswith(key))
+        return (self, self.evictable) if may_match and self.evictable is not None else (self,)
+
     def add(self, key: bytes, value: "bytes | None", previous: "bytes | None" = None) -> None:
         """Add a change, and pass it to its watchers. If that exceeds the limits, trim a batch of the oldest changes."""
         revision = self.next
         self.next = revision + 1
         if self.is_detailed:
             transaction = self.transaction = self.transaction or revision
+            evictable = self.evictable
+            if evictable is not None and EVICTABLE_ROOT <= key < _AFTER_EVICTABLE:
+                evictable.next, evictable.transaction = revision, transaction
+                evictable.add(key, value, previous)
+                return
             self._previous.append(previous)
-            if previous:
-                self._previous_bytes += len(previous)
-                if self._previous_bytes > MAX_PREVIOUS_BYTES:
-                    self._trim_previous(self.first, MAX_PREVIOUS_BYTES * 15 // 16)
         else:
             transaction = 0
             self.first_previous = self.next
+        self._revisions.append(revision)
         self._keys.append(key)
         self._values.append(value)
         self._transactions.append(transaction)
         self._bytes += OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
+        if previous and transaction:
+            self._previous_bytes += len(previous)
+            if self._previous_bytes > MAX_PREVIOUS_BYTES:
+                self._trim_previous(MAX_PREVIOUS_BYTES * 15 // 16)
         if self.index.watchers:
             for watcher in self.index.matching(key):
                 watcher.on_change((revision, key, value, previous, transaction))
-        if self.next >= self._due or self._bytes >= self._due_bytes:
+        if len(self._keys) >= self._due or self._bytes >= self._due_bytes:
             self._enforce_limits()
 
     def wake_all(self) -> None:
         """Wake all watchers, because the store is changing in a way that this history does not record."""
         for watcher in list(self.index.watchers):
             watcher.on_reset()
+
+    def revisions(self) -> "list[int]":
+        """Return the revision of each retained change."""
+        return list(self._revisions)
 
     def items(self) -> "list[Change]":
         """Return all retained changes, oldest first."""
@@ -189,14 +223,18 @@ class History:
         return list(self._previous)
 
     def matching(self, key: bytes, is_prefix: bool, revision: int) -> "Iterator[Record]":
-        """Yield the changes to a key or prefix from `revision` on, which must be `first` or later."""
+        """Yield the changes to a key or prefix from `revision` on, as far as they are retained."""
         keys = self._keys
-        for at in range(revision - self.first, len(keys)):
+        for at in range(self._count_before(revision), len(keys)):
             changed = keys[at]
             if changed.startswith(key) if is_prefix else changed == key:
-                offset = self.first + at - self.first_previous
+                offset = at - len(keys) + len(self._previous)
                 previous = self._previous[offset] if offset >= 0 else None
-                yield self.first + at, changed, self._values[at], previous, self._transactions[at]
+                yield self._revisions[at], changed, self._values[at], previous, self._transactions[at]
+
+    def has(self, revision: int) -> bool:
+        """Whether the change with this revision is retained here."""
+        return self._count_before(revision) < self._count_before(revision + 1)
 
     def may_have_trimmed(self, key: bytes, is_prefix: bool, revision: int) -> bool:
         """Return whether a key or prefix may have changed from `revision` up to `first`, the trimmed part."""
@@ -221,18 +259,22 @@ class History:
     def __getstate__(self) -> "dict[str, object]":
         return dict(self.__dict__, index=WatchIndex())  # nobody waits on a copy
 
+    def _count_before(self, revision: int) -> int:
+        return bisect_left(self._revisions, revision)
+
     def _enforce_limits(self) -> None:
         """Make a checkpoint and trim the history if either is due, and note when to check again."""
-        if 2 * (self._bytes - self._older_bytes) >= MAX_BYTES or 2 * (self.next - self.checkpoint) >= MAX_CHANGES:
-            self._make_checkpoint()
-        if self._bytes > MAX_BYTES or self.next - self.first > MAX_CHANGES:
+        older = self._count_before(self.checkpoint)
+        if 2 * (self._bytes - self._older_bytes) >= MAX_BYTES or 2 * (len(self._keys) - older) >= MAX_CHANGES:
+            self._make_checkpoint(older)
+        if self._bytes > MAX_BYTES or len(self._keys) > MAX_CHANGES:
             self._trim()
-        self._due = min(self.checkpoint + MAX_CHANGES // 2, self.first + MAX_CHANGES + 1)
+        self._due = min(self._count_before(self.checkpoint) + MAX_CHANGES // 2, MAX_CHANGES + 1)
         self._due_bytes = min(self._older_bytes + MAX_BYTES // 2, MAX_BYTES + 1)
 
-    def _make_checkpoint(self) -> None:
+    def _make_checkpoint(self, older: int) -> None:
         if self.is_detailed:
-            self.summaries.append(summarize(self.checkpoint, self._keys[self.checkpoint - self.first :]))
+            self.summaries.append(summarize(self.checkpoint, self._keys[older:], self._revisions[older:]))
         self.checkpoint = self.next
         self._older_bytes = self._bytes
         self._trim_summaries()
@@ -262,22 +304,23 @@ class History:
         while self._bytes - freed_bytes > _LEFT_BYTES:
             freed_bytes += OVERHEAD_BYTES + len(self._keys[count]) + len(self._values[count] or b"")
             count += 1
-        del self._keys[:count], self._values[:count], self._transactions[:count]
+        self.first = self._revisions[count - 1] + 1
+        del self._revisions[:count], self._keys[:count], self._values[:count], self._transactions[:count]
         self._bytes -= freed_bytes
         self._older_bytes -= freed_bytes
-        self.first += count
-        self._trim_previous(self.first, MAX_PREVIOUS_BYTES)
+        self._trim_previous(MAX_PREVIOUS_BYTES)
 
-    def _trim_previous(self, revision: int, left_bytes: int) -> None:
-        """Drop the previous values before `revision`, and more until at most `left_bytes` remain."""
+    def _trim_previous(self, left_bytes: int) -> None:
+        """Drop the previous values of trimmed changes, and more until at most `left_bytes` remain."""
         values = self._previous
-        count = max(revision - self.first_previous, 0)
+        count = max(len(values) - len(self._keys), 0)
         self._previous_bytes -= _total_bytes(values[:count])
         while self._previous_bytes > left_bytes:
             self._previous_bytes -= len(values[count] or b"")
             count += 1
         del values[:count]
-        self.first_previous += count
+        without = len(self._keys) - len(values)
+        self.first_previous = self._revisions[without - 1] + 1 if without else self.first
 
 
 def _total_bytes(values: "list[bytes | None]") -> int:

@@ -3,7 +3,8 @@
 It follows the changes, and consists of:
 
 - the revision of the checkpoint, the first revision with a previous value, and the number of summaries;
-- a byte per change: 0 if its transaction was not recorded, 1 if it begins a transaction, 2 if it continues one;
+- a byte per change: 0 if its transaction was not recorded, 1 if it begins a transaction, 2 if it continues one.
+  In format 4, which may have gaps, there are instead the next revision, each change's revision, and its transaction;
 - each previous value: 4 bytes with its length plus one (0 for an absent key), and the value;
 - each summary: its first and next revisions, the number of ranges and the size of the hashes; then each range's two
   keys and revision, and the hashes.
@@ -28,17 +29,20 @@ if TYPE_CHECKING:
 _UNKNOWN, _BEGINS, _CONTINUES = 0, 1, 2
 
 
-def encode(history: History) -> "Iterator[bytes]":
+def encode(history: History, has_gaps: bool = False) -> "Iterator[bytes]":
     """Encode the current details incrementally. Later changes do not affect the result."""
     head = struct.pack(">QQI", history.checkpoint, history.first_previous, len(history.summaries))
-    return _pieces(head, history.transactions(), history.previous_values(), list(history.summaries))
+    transactions = history.transactions()
+    if has_gaps:
+        head += struct.pack(f">{1 + 2 * len(transactions)}Q", history.next, *(history.revisions() + transactions))
+    else:
+        pairs = zip([0] + transactions, transactions)
+        head += bytes([_UNKNOWN if not own else _CONTINUES if own == before else _BEGINS for before, own in pairs])
+    return _pieces(head, history.previous_values(), list(history.summaries))
 
 
-def _pieces(
-    head: bytes, transactions: "list[int]", values: "list[bytes | None]", summaries: "list[Summary]"
-) -> "Iterator[bytes]":
-    pairs = zip([0] + transactions, transactions)
-    yield head + bytes([_UNKNOWN if not own else _CONTINUES if own == before else _BEGINS for before, own in pairs])
+def _pieces(head: bytes, values: "list[bytes | None]", summaries: "list[Summary]") -> "Iterator[bytes]":
+    yield head
     piece = bytearray()
     for value in values:
         piece += b"\x00\x00\x00\x00" if value is None else (len(value) + 1).to_bytes(4, "big") + value
@@ -53,26 +57,32 @@ def _pieces(
         yield sizes + b"".join(ranges) + summary.hashes
 
 
-def decode(reader: "Reader", first: int, changes: "list[Change]") -> History:
+def decode(reader: "Reader", first: int, changes: "list[Change]", has_gaps: bool = False) -> History:
     """Read the details of the changes from revision `first` on, and return the whole history.
 
     Raises:
         MalformedCommand, MalformedSnapshot: the bytes are not such details.
     """
     checkpoint, first_previous, count = struct.unpack(">QQI", reader.take(20))
-    next = first + len(changes)
-    if not (first <= checkpoint <= next and first <= first_previous <= next and count <= kv_history.MAX_SUMMARIES):
+    if has_gaps:
+        numbers = list(struct.unpack(f">{1 + 2 * len(changes)}Q", reader.take(8 + 16 * len(changes))))
+        next, revisions, transactions = numbers[0], numbers[1 : 1 + len(changes)], numbers[1 + len(changes) :]
+    else:
+        next = first + len(changes)
+        revisions, transactions = list(range(first, next)), []
+    are_sorted = all(earlier < later for earlier, later in zip([first - 1] + revisions, revisions + [next]))
+    are_within = first <= checkpoint <= next and first <= first_previous <= next
+    if not (are_sorted and are_within and count <= kv_history.MAX_SUMMARIES):
         raise MalformedCommand("the details of the history do not match its changes")
-    transactions: list[int] = []
     transaction = 0
-    for revision, mark in enumerate(reader.take(len(changes)), first):
+    for revision, mark in enumerate(b"" if has_gaps else reader.take(len(changes)), first):
         if mark != _CONTINUES:
             transaction = revision if mark == _BEGINS else 0
         transactions.append(transaction)
-    previous = [_previous(reader) for _ in range(first_previous, next)]
-    return History.restored(
-        first, changes, transactions, previous, checkpoint, [_summary(reader) for _ in range(count)]
-    )
+    previous = [_previous(reader) for revision in revisions if revision >= first_previous]
+    summaries = [_summary(reader) for _ in range(count)]
+    bounds = first, next, first_previous, checkpoint
+    return History.restored(bounds, revisions, changes, transactions, previous, summaries)
 
 
 def _previous(reader: "Reader") -> "bytes | None":

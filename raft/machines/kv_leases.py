@@ -4,6 +4,7 @@ Time is log time (see `raft.entries.Entry`), so a lease expires at the same entr
 faster than the leaders' clocks, so a lease lasts at least its TTL, counted from the request.
 
 A put with a TTL creates an *implicit* lease, which also ends when its last key leaves it. Leases from `GRANT` do not.
+From feature level 8 on, an implicit lease follows the wall clock too; see `kv_deadlines`.
 
 A command is a 1-byte operation and an 8-byte number: the TTL in milliseconds for `GRANT`, or the lease id for
 `KEEP_ALIVE` and `REVOKE`. The query `LEASES` has the first and the last lease id, and the first key of interest in the
@@ -19,6 +20,8 @@ from .kv_transactions import number_field, take_revision, take_ttl
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from .kv_deadlines import Clock
 
     # A lease's id, its TTL and its remaining time in milliseconds, and some of its keys.
     Listed = tuple[int, int, int, list[bytes]]
@@ -96,19 +99,21 @@ class Lease:
         until_ms: the log time after which it expires.
         keys: the keys attached to it.
         kind: `GRANTED`, `IMPLICIT` or `EXEMPT`.
+        lead_ms: its deadline, less `until_ms`; None if it has none. See `kv_deadlines`.
     """
 
-    __slots__ = ("keys", "kind", "ttl_ms", "until_ms")
+    __slots__ = ("keys", "kind", "lead_ms", "ttl_ms", "until_ms")
 
-    def __init__(self, ttl_ms: int, until_ms: int, kind: int = GRANTED) -> None:
+    def __init__(self, ttl_ms: int, until_ms: int, kind: int = GRANTED, lead_ms: "int | None" = 0) -> None:
         self.kind = kind
+        self.lead_ms = lead_ms
         self.ttl_ms = ttl_ms
         self.until_ms = until_ms
         self.keys: set[bytes] = set()
 
 
 class LeaseRows:
-    """The id, the time to live, the expiry and the kind of every lease at one moment, sorted by id."""
+    """Every lease at one moment, with its id and sorted by that. Only their keys may have changed since."""
 
     def __init__(self, by_id: "dict[int, Lease]") -> None:
         self._by_id = by_id.copy()
@@ -116,10 +121,9 @@ class LeaseRows:
     def __len__(self) -> int:
         return len(self._by_id)
 
-    def __iter__(self) -> "Iterator[tuple[int, int, int, int]]":
+    def __iter__(self) -> "Iterator[tuple[int, Lease]]":
         for id in sorted(self._by_id):
-            lease = self._by_id[id]
-            yield id, lease.ttl_ms, lease.until_ms, lease.kind
+            yield id, self._by_id[id]
 
 
 class Leases:
@@ -131,7 +135,12 @@ class Leases:
         last: the id of the newest lease, 0 if there was none.
         counts: the number of leases of each kind.
         vacated: the implicit leases that have lost their last key during the current command.
+        clock, term, overdue_ms: see `kv_deadlines.TimedLeases`.
     """
+
+    clock: "Clock | None" = None
+    term = 0
+    overdue_ms = 0
 
     def __init__(self) -> None:
         self.of: dict[bytes, int] = {}
@@ -150,26 +159,46 @@ class Leases:
     def grant(self, ttl_ms: int, now_ms: int, kind: int = GRANTED) -> int:
         """Create a lease, and return its id, which is never used again."""
         self.last += 1
-        self.add(self.last, Lease(ttl_ms, now_ms + ttl_ms, kind))
+        self.add(self.last, self._new(ttl_ms, now_ms, kind))
         return self.last
+
+    def _new(self, ttl_ms: int, now_ms: int, kind: int) -> Lease:
+        return Lease(ttl_ms, now_ms + ttl_ms, kind)
 
     def add(self, id: int, lease: Lease) -> None:
         """Add a new lease, or one from a snapshot."""
         self.by_id[id] = lease
         self.counts[lease.kind] += 1
+        self._index(id, lease)
+
+    def _index(self, id: int, lease: Lease) -> None:
         self._by_end.add((lease.until_ms, id))
+
+    def _unindex(self, id: int, lease: Lease) -> None:
+        self._by_end.discard((lease.until_ms, id))
 
     def keep_alive(self, id: int, now_ms: int) -> "int | None":
         """Renew a lease for its full TTL and return the TTL, or None if the lease does not exist."""
         lease = self.by_id.get(id)
         if lease is None:
             return None
-        renewed = Lease(lease.ttl_ms, now_ms + lease.ttl_ms, lease.kind)
+        self._replace(id, self._new(lease.ttl_ms, now_ms, lease.kind))
+        return lease.ttl_ms
+
+    def _replace(self, id: int, renewed: Lease) -> None:
+        lease = self.by_id[id]
         renewed.keys = lease.keys
         self.by_id[id] = renewed
-        self._by_end.discard((lease.until_ms, id))
-        self._by_end.add((renewed.until_ms, id))
-        return lease.ttl_ms
+        self._unindex(id, lease)
+        self._index(id, renewed)
+
+    def remaining_ms(self, lease: Lease, now_ms: int) -> int:
+        """Return the time until the last millisecond of a lease; negative once that is over."""
+        return lease.until_ms - now_ms
+
+    def is_overdue(self, id: int) -> bool:
+        """See `kv_deadlines.TimedLeases`."""
+        return False
 
     def attach(self, key: bytes, id: int) -> None:
         """Attach a key to an existing lease, and detach it from any other lease."""
@@ -200,7 +229,7 @@ class Leases:
         if lease is None:
             return None
         self.counts[lease.kind] -= 1
-        self._by_end.discard((lease.until_ms, id))
+        self._unindex(id, lease)
         keys = sorted(lease.keys)
         for key in keys:
             del self.of[key]
@@ -248,8 +277,11 @@ class Leases:
                 return listed, (id, b"")
             lease = self.by_id[id]
             keys: list[bytes] = []
+            if self.overdue_ms and self.is_overdue(id):
+                size_bytes += _LISTED_BYTES
+                continue
             # A member that has just restored a snapshot does not know the log time yet.
-            listed.append((id, lease.ttl_ms, min(lease.ttl_ms, max(0, lease.until_ms - now_ms)), keys))
+            listed.append((id, lease.ttl_ms, min(lease.ttl_ms, max(0, self.remaining_ms(lease, now_ms))), keys))
             size_bytes += _LISTED_BYTES
             for key in sorted([key for key in lease.keys if id > first or key >= first_key]):
                 if keys and size_bytes >= MAX_LISTED_BYTES:

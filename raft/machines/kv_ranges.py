@@ -248,7 +248,7 @@ class Order:
         return max(low - 1, 0)
 
 
-def bisect_left(keys: "list[bytes]", key: bytes) -> int:
+def bisect_left(keys: "list[Any]", key: "Any") -> int:
     """Return the index of a key in a sorted list, or the index at which to insert it."""
     low = 0
     high = len(keys)

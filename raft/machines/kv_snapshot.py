@@ -1,23 +1,29 @@
 """The snapshot format of a store that counts revisions.
 
 A snapshot begins with two zero bytes and the format version: 1, or 2 from feature level 5 on, or 3 once the store has
-had evictable keys or a budget for them. The format without revisions never begins with two zero bytes (see
-`kv_commands.encode_pairs`). The rest consists of:
+had evictable keys or a budget for them, or 4 once it has had a `TIME` entry. The format without revisions never begins
+with two zero bytes (see `kv_commands.encode_pairs`). The rest consists of:
 
 - from format 2 on, the quota (see `kv_quota`);
 - in format 3, the eviction budget and the number of evictions (see `kv_eviction`);
+- in format 4, the six signed numbers of the clock (see `kv_deadlines`), and a byte that says whether the store has had
+  evictable keys or a budget. If so, there follow those two numbers, the bytes of all uses, the number of used sessions
+  and each one's key and last use, and the number of groups and each one's name, evictions and losses;
 - the id of the newest lease, the number of leases, and each lease's id, TTL and expiry, followed from format 2 on by
-  its 1-byte kind;
+  its 1-byte kind, and in format 4 by its signed lead, or -2**63 for none;
 - the revision of the first change in the history, the number of changes, and each change's key, followed by the byte 0
   for a deletion or the byte 1 and the value;
 - from format 2 on, the details of the history (see `kv_history_details`);
+- in format 4, the history of the evictable keys, in the same way;
 - the number of keys, and each key with its value, the revision of its last change and its lease.
 
-Numbers have 8 bytes and are big-endian. The revision of the store is that of the last change in the history.
+Numbers have 8 bytes and are big-endian. The revision of the store is the one before the history's next.
 """
 
+import struct
+
 from . import kv_commands, kv_history_details
-from .kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES, MalformedCommand
+from .kv_commands import MAX_KEY_BYTES, MAX_VALUE_BYTES, MalformedCommand, key_field
 from .kv_history import History
 from .kv_leases import EXEMPT, GRANTED, Lease, Leases
 from .kv_view import FIRST_SUFFIX, UNCOUNTED
@@ -27,48 +33,86 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from .kv_deadlines import Clock
+    from .kv_eviction import Records
     from .kv_leases import LeaseRows
     from .kv_view import Stored
 
     # Keys, and their values suffixed with their revisions.
     Run = tuple[list[bytes], list[bytes]]
-    # The budget and the number of evictions; None before format 3.
-    Eviction = tuple[int, int] | None
+    # The budget, the number of evictions, and in format 4 the records; None if the store has no use for them.
+    Eviction = tuple[int, int, Records | None] | None
 
 MARK = b"\x00\x00\x01"
 MARK_2 = b"\x00\x00\x02"
 MARK_3 = b"\x00\x00\x03"
+MARK_4 = b"\x00\x00\x04"
 _NO_LEASE = bytes(8)
+_NO_LEAD = -(1 << 63)
 
 
 def encode(
-    last_lease: int,
-    leases: "LeaseRows",
-    first: int,
-    changes: "list[tuple[bytes, bytes | None]]",
+    leases: Leases,
+    history: History,
     count: int,
     blocks: "Iterable[Iterable[Stored]]",
     quota_bytes: "int | None" = None,
-    details: "Iterable[bytes]" = (),
     eviction: "Eviction" = None,
 ) -> "Iterator[bytes]":
-    """Encode contents incrementally; `count` is the number of items. The format is 1 if `quota_bytes` is None."""
+    """Encode the present contents incrementally; `count` is the number of items.
+
+    The format is 1 if `quota_bytes` is None.
+    """
+    clock = leases.clock
+    mark = MARK if quota_bytes is None else MARK_4 if clock else MARK_2 if eviction is None else MARK_3
+    sections: list[Iterable[bytes]] = [
+        _head_pieces(mark, quota_bytes, clock, eviction),
+        _lease_pieces(mark, leases.last, leases.items()),
+    ]
+    for part in history.parts_for(b"", True):
+        sections.append(_change_pieces(part.first, part.items()))
+        if mark != MARK:
+            sections.append(kv_history_details.encode(part, mark == MARK_4))
+    return (piece for section in sections + [[_numbers(count)], _item_pieces(blocks)] for piece in section)
+
+
+def _head_pieces(
+    mark: bytes, quota_bytes: "int | None", clock: "Clock | None", eviction: "Eviction"
+) -> "Iterator[bytes]":
+    yield mark if quota_bytes is None else mark + _numbers(quota_bytes)
     if quota_bytes is None:
-        yield MARK
-    elif eviction is None:
-        yield MARK_2 + _numbers(quota_bytes)
-    else:
-        yield MARK_3 + _numbers(quota_bytes, *eviction)
-    yield _numbers(last_lease, len(leases))
-    for id, ttl_ms, until_ms, kind in leases:
-        yield _numbers(id, ttl_ms, until_ms) + (b"" if quota_bytes is None else bytes([kind]))
+        return
+    if clock is not None:
+        yield struct.pack(">6qB", *(clock + (eviction is not None,)))
+    if eviction is None:
+        return
+    budget_bytes, evictions, records = eviction
+    yield _numbers(budget_bytes, evictions)
+    if records is not None:
+        used_bytes, uses, counters = records
+        yield _numbers(used_bytes, len(uses))
+        for key in sorted(uses):
+            yield key_field(key) + _numbers(uses[key])
+        yield _numbers(len(counters))
+        for name in sorted(counters):
+            yield key_field(name, 0) + _numbers(*counters[name])
+
+
+def _lease_pieces(mark: bytes, last: int, leases: "LeaseRows") -> "Iterator[bytes]":
+    yield _numbers(last, len(leases))
+    for id, lease in leases:
+        row = struct.pack(">QQQ", id, lease.ttl_ms, lease.until_ms)
+        if mark == MARK_4:
+            yield row + struct.pack(">Bq", lease.kind, _NO_LEAD if lease.lead_ms is None else lease.lead_ms)
+        else:
+            yield row if mark == MARK else row + bytes([lease.kind])
+
+
+def _change_pieces(first: int, changes: "list[tuple[bytes, bytes | None]]") -> "Iterator[bytes]":
     yield _numbers(first, len(changes))
     for key, value in changes:
         change = b"\x00" if value is None else b"\x01" + len(value).to_bytes(4, "big") + value
         yield len(key).to_bytes(2, "big") + key + change
-    yield from details
-    yield _numbers(count)
-    yield from _item_pieces(blocks)
 
 
 def _item_pieces(blocks: "Iterable[Iterable[Stored]]") -> "Iterator[bytes]":
@@ -115,30 +159,54 @@ def decode_runs(chunks: "Iterable[bytes]") -> "tuple[int | None, Eviction, Lease
 
 def _decode_head(reader: Reader) -> "tuple[int | None, Eviction, Leases, History]":
     mark = reader.take(len(MARK))
-    if mark not in (MARK, MARK_2, MARK_3):
+    if mark not in (MARK, MARK_2, MARK_3, MARK_4):
         raise MalformedCommand("these contents are of a later format")
     quota_bytes = None if mark == MARK else _number(reader)
-    eviction = (_number(reader), _number(reader)) if mark == MARK_3 else None
     leases = Leases()
+    eviction: Eviction = (_number(reader), _number(reader), None) if mark == MARK_3 else None
+    if mark == MARK_4:
+        from .kv_deadlines import TimedLeases  # it imports the queues
+
+        leases = TimedLeases(struct.unpack(">6q", reader.take(48)))
+        if reader.take(1) != b"\x00":
+            eviction = _number(reader), _number(reader), _decode_records(reader)
+    _decode_leases(reader, mark, leases)
+    history = _decode_history(reader, mark)
+    if mark == MARK_4:
+        history.evictable = _decode_history(reader, mark)
+    return quota_bytes, eviction, leases, history
+
+
+def _decode_records(reader: Reader) -> "Records":
+    used_bytes = _number(reader)
+    uses = {_key(reader): _number(reader) for _ in range(_number(reader))}
+    counters = {_key(reader, 0): (_number(reader), _number(reader)) for _ in range(_number(reader))}
+    return used_bytes, uses, counters
+
+
+def _decode_leases(reader: Reader, mark: bytes, leases: Leases) -> None:
     leases.last = _number(reader)
+    leads: dict[int, int | None] = {_NO_LEAD: None}  # so that equal numbers share their memory
     for _ in range(_number(reader)):
-        id = _number(reader)
-        ttl_ms = _number(reader)
-        until_ms = _number(reader)
+        id, ttl_ms, until_ms = struct.unpack(">QQQ", reader.take(24))
         kind = GRANTED if mark == MARK else reader.take(1)[0]
+        lead_ms = struct.unpack(">q", reader.take(8))[0] if mark == MARK_4 else 0
         if kind > EXEMPT:
             raise MalformedCommand(f"there is no kind of lease {kind}")
         if id in leases:
             raise MalformedCommand(f"lease {id} occurs twice")
-        leases.add(id, Lease(ttl_ms, until_ms, kind))
+        leases.add(id, Lease(ttl_ms, until_ms, kind, leads.setdefault(lead_ms, lead_ms)))
+
+
+def _decode_history(reader: Reader, mark: bytes) -> History:
     first = _number(reader)
     changes = [(_key(reader), None if reader.take(1) == b"\x00" else _value(reader)) for _ in range(_number(reader))]
     if mark != MARK:
-        return quota_bytes, eviction, leases, kv_history_details.decode(reader, first, changes)
+        return kv_history_details.decode(reader, first, changes, mark == MARK_4)
     history = History(first)
     for key, value in changes:
         history.add(key, value)
-    return quota_bytes, eviction, leases, history
+    return history
 
 
 def _runs(reader: Reader, count: int, leases: Leases) -> "Iterator[Run]":
@@ -166,10 +234,10 @@ def _number(reader: Reader) -> int:
     return int.from_bytes(reader.take(8), "big")
 
 
-def _key(reader: Reader) -> bytes:
+def _key(reader: Reader, shortest: int = 1) -> bytes:
     length = int.from_bytes(reader.take(2), "big")
-    if not 1 <= length <= MAX_KEY_BYTES:
-        raise MalformedCommand(f"the key has {length} bytes; it must have 1 to {MAX_KEY_BYTES}")
+    if not shortest <= length <= MAX_KEY_BYTES:
+        raise MalformedCommand(f"the key has {length} bytes; it must have {shortest} to {MAX_KEY_BYTES}")
     return reader.take(length)
 
 

@@ -23,6 +23,12 @@ class SortedSet:
         self._blocks: list[list[Any]] = [[]]  # only a sole block may be empty
         self._bounds: list[Any] = []  # the greatest item that each block but the last may hold
 
+    def copy(self) -> "SortedSet":
+        """Return a set with the same items."""
+        other = SortedSet()
+        other.least, other._blocks, other._bounds = self.least, [block[:] for block in self._blocks], self._bounds[:]
+        return other
+
     def add(self, item: "Any") -> None:
         """Add an item, unless the set has it."""
         number = len(self._bounds)

@@ -23,7 +23,7 @@ class Summary:
     """A lossy record of consecutive changes: it may claim that a key changed when it did not, but never the reverse.
 
     Attributes:
-        first, next: the revision of the first change, and the one after the last.
+        first, next: the revisions that it covers, from `first` to before `next`. Some may be in another history.
         ranges: sorted, disjoint key ranges that contain every changed key.
         hashes: the CRC-32 of each change's key, in order, which tells keys within a range apart. Empty if each range is
             a single key.
@@ -48,16 +48,17 @@ class Summary:
             if newest >= revision:
                 if is_prefix or not self.hashes:
                     return True
-                return self.hashes.find(struct.pack(">I", crc32(key)), 4 * max(revision - self.first, 0)) >= 0
+                start = max(len(self.hashes) - 4 * (self.next - revision), 0)
+                return self.hashes.find(struct.pack(">I", crc32(key)), start) >= 0
         return False
 
 
-def summarize(first: int, keys: "list[bytes]") -> Summary:
-    """Summarize one or more changes, given the revision of the first and the key of each."""
-    newest = dict(zip(keys, range(first, first + len(keys))))
+def summarize(first: int, keys: "list[bytes]", revisions: "list[int]") -> Summary:
+    """Summarize the one or more changes from revision `first` on, given the key and the revision of each."""
+    newest = dict(zip(keys, revisions))
     ranges = [(run[0], run[-1], max(map(newest.__getitem__, run))) for run in _runs(sorted(newest))]
     hashes = b"" if len(ranges) == len(newest) else struct.pack(f">{len(keys)}I", *map(crc32, keys))
-    return Summary(first, first + len(keys), ranges, hashes)
+    return Summary(first, revisions[-1] + 1, ranges, hashes)
 
 
 def _runs(keys: "list[bytes]") -> "list[list[bytes]]":

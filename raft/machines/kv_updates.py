@@ -1,13 +1,15 @@
-"""Commands whose write depends on what the key holds: an increment, and a change of the TTL alone.
+"""Commands whose effect depends on what the key holds: an increment, a change of the TTL alone, a hit and a use.
 
 Each is `UPDATE_PREFIX`, a 1-byte kind, the key, and an 8-byte TTL in milliseconds, 0 for none. An increment goes on
-with a byte of flags, and the amount and the maximum as signed 8-byte numbers.
+with a byte of flags, and the amount and the maximum as signed 8-byte numbers, and a hit with its amount
+and its limit. Hits and uses need a store that has had a `TIME` entry.
 
 Each resolves to at most one put, so watches, the quota and eviction treat it like any other write.
 """
 
 import struct
 
+from . import kv_windows
 from .kv_commands import (
     PUT,
     PUT_WITH_TTL,
@@ -20,17 +22,20 @@ from .kv_commands import (
     take_number,
 )
 from .kv_outcomes import CONFLICT, DONE, INVALID, Result
-from .kv_transactions import MAX_NUMBER, number_field, take_ttl
+from .kv_transactions import MAX_NUMBER, number_field, take_revision, take_ttl
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .kv_transactions import Operation
+    from .protocols import UpdatedStore
 
     # The put to apply, if any, and the command's result.
     Resolved = tuple[Operation | None, Result]
 
 INCREMENT = 1
 SET_TTL = 2
+HIT = 3
+USE = 4
 
 MIN_NUMBER = -MAX_NUMBER - 1
 OVERFLOW = "the sum does not fit a signed 64-bit integer"
@@ -71,8 +76,9 @@ class Increment:
         head = _head(INCREMENT, self.key, self.ttl_ms)
         return head + bytes([flags]) + _signed_field("amount", self.amount) + _signed_field("maximum", maximum)
 
-    def resolve(self, value: "bytes | None", lease: int) -> "Resolved":
-        """Decide what to do with a key that has this value and lease."""
+    def resolve(self, store: "UpdatedStore") -> "Resolved":
+        """Decide what to do with the key."""
+        value = store._value_of(self.key)
         if value is None and not self.creates:
             return None, Result(DONE)
         number = 0 if value is None else _number_in(value)
@@ -86,7 +92,7 @@ class Increment:
         digits = str(number).encode()
         if value is None and self.ttl_ms:
             return (PUT_WITH_TTL, self.key, digits, self.ttl_ms), Result(DONE, number)
-        return (PUT, self.key, digits, lease), Result(DONE, number)
+        return (PUT, self.key, digits, store._leases.of.get(self.key, 0)), Result(DONE, number)
 
 
 class SetTtl:
@@ -100,22 +106,65 @@ class SetTtl:
         """Return the command, or raise `OutOfBounds`."""
         return _head(SET_TTL, self.key, self.ttl_ms)
 
-    def resolve(self, value: "bytes | None", lease: int) -> "Resolved":
+    def resolve(self, store: "UpdatedStore") -> "Resolved":
         """Write the value again, since clients rely on a key's lease changing only with its revision."""
+        value = store._value_of(self.key)
         if value is None:
             return None, Result(DONE, False)
         operation = PUT_WITH_TTL if self.ttl_ms else PUT
         return (operation, self.key, value, self.ttl_ms), Result(DONE, True)
 
 
-def decode(data: bytes) -> "Increment | SetTtl":
+class Hit:
+    """Adds an amount to the moving window at a key, unless that would exceed a limit; see `kv_windows`.
+
+    The result's value holds whether the amount was added, the cost of all hits in the window, and the age of the oldest
+    in milliseconds. An amount of 0 only asks for these.
+
+    Args:
+        ttl_ms: the window's period.
+    """
+
+    def __init__(self, key: bytes, ttl_ms: int, amount: int, limit: int) -> None:
+        self.key = key
+        self.ttl_ms = ttl_ms
+        self.amount = amount
+        self.limit = limit
+
+    def encode(self) -> bytes:
+        """Return the command, or raise `OutOfBounds`."""
+        numbers = number_field("amount", self.amount) + number_field("limit", min(self.limit, kv_windows.MAX_COST))
+        return _head(HIT, self.key, self.ttl_ms) + numbers
+
+    def resolve(self, store: "UpdatedStore") -> "Resolved":
+        """Decide what to do with the key."""
+        return kv_windows.resolve(store, self)
+
+
+class Use:
+    """Reports that a session was read, if a `GET_USED` has asked for that; see `kv_eviction`. The key is unchanged."""
+
+    def __init__(self, key: bytes) -> None:
+        self.key = key
+
+    def encode(self) -> bytes:
+        """Return the command, or raise `OutOfBounds`."""
+        return _head(USE, self.key, 0)
+
+    def resolve(self, store: "UpdatedStore") -> "Resolved":
+        """Record the use."""
+        store._use(self.key)
+        return None, Result(DONE)
+
+
+def decode(data: bytes, knows_time: bool = True) -> "Increment | SetTtl | Hit | Use":
     """Return the command that the bytes encode.
 
     Raises:
         MalformedCommand: the bytes are not such a command.
     """
     kind, at = take_number(data, len(UPDATE_PREFIX), 1, "kind")
-    if kind not in (INCREMENT, SET_TTL):
+    if not INCREMENT <= kind <= (USE if knows_time else SET_TTL):
         raise MalformedCommand(f"there is no update {kind}")
     key, ttl_at = take_key(data, at)
     ttl_ms, at = take_number(data, ttl_at, 8, "ttl")
@@ -124,6 +173,18 @@ def decode(data: bytes) -> "Increment | SetTtl":
     if kind == SET_TTL:
         check_end(data, at)
         return SetTtl(key, ttl_ms)
+    if kind == USE:
+        check_end(data, at)
+        if ttl_ms:
+            raise MalformedCommand("a use has no ttl")
+        return Use(key)
+    if kind == HIT:
+        amount, at = take_revision(data, at, "amount")
+        limit, at = take_revision(data, at, "limit")
+        check_end(data, at)
+        if not ttl_ms or limit > kv_windows.MAX_COST:
+            raise MalformedCommand("a hit needs a ttl, and a limit below 2**48")
+        return Hit(key, ttl_ms, amount, limit)
     flags, at = take_number(data, at, 1, "flags")
     amount, at = _take_signed(data, at, "amount")
     maximum, at = _take_signed(data, at, "maximum")

@@ -6,7 +6,7 @@ from .kv_outcomes import COMPACTED, DONE, INVALID, Result
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from typing import Any
 
     from .kv_history import History, Record
@@ -37,24 +37,26 @@ class Watcher:
         self._found_bytes = 0
         self._overflow: Record | None = None  # the first matching change that does not fit into the response
         self._wake: Callable[[], None] | None = None
-        self._indexed_in: History | None = None
+        self._indexed_in: tuple[History, ...] = ()  # the main history comes first
 
     def __call__(self) -> "Result | None":
         """Return the result described in `KeyValue.watcher`, or None if there is nothing to report."""
         history = self._store.history
+        parts = history.parts_for(self.key, self.is_prefix)
         self._leave_index()
         if self._is_from_start and self._store.has_uncounted_changes:
             return Result(COMPACTED, history.first)  # the client read at revision 0, and may have missed changes since
         if not self._found:
-            error = self._catch_up(history)
+            error = self._catch_up(parts)
             if error is not None:
                 return error
         elif self._flags & PREVIOUS and not self._found[0][4]:
             return Result(INVALID, None, NO_PREVIOUS)
-        if self._found or not history.can_resume(self.key, self.is_prefix, self._asked):
-            return self._respond()
+        for part in parts:
+            if self._found or not part.can_resume(self.key, self.is_prefix, self._asked):
+                return self._respond()
         if self._wake is not None:
-            self._enter_index(history)
+            self._enter_index(parts)
         return None
 
     def start_waking(self, wake: "Callable[[], None]") -> None:
@@ -89,35 +91,41 @@ class Watcher:
         self._leave_index()
         history = self._store.history
         if self._at >= history.next:  # nothing was missed, and the rest of the batch may overflow the history
-            self._enter_index(history)
+            self._enter_index(history.parts_for(self.key, self.is_prefix))
         self._wake_up()
 
     def _wake_up(self) -> None:
         assert self._wake is not None
         self._wake()
 
-    def _enter_index(self, history: "History") -> None:
-        self._indexed_in = history
-        history.index.add(self)
+    def _enter_index(self, parts: "tuple[History, ...]") -> None:
+        self._indexed_in = parts
+        for part in parts:
+            part.index.add(self)
 
     def _leave_index(self) -> None:
-        history, self._indexed_in = self._indexed_in, None
-        if history is not None:
-            history.index.remove(self)
-            self._at = max(self._at, history.next)
+        parts, self._indexed_in = self._indexed_in, ()
+        for part in parts:
+            part.index.remove(self)
+            self._at = max(self._at, part.next)
 
-    def _catch_up(self, history: "History") -> "Result | None":
-        """Collect the changes that are in the history. Return an error if some of those needed are gone."""
-        if self._at < history.first:
-            if history.may_have_trimmed(self.key, self.is_prefix, self._at):
-                return Result(COMPACTED, history.first)
-            self._at = history.first
-        for record in history.matching(self.key, self.is_prefix, self._at):
-            if self._flags & PREVIOUS and record[0] < history.first_previous:
-                return Result(COMPACTED, history.first_previous) if record[4] else Result(INVALID, None, NO_PREVIOUS)
+    def _catch_up(self, parts: "tuple[History, ...]") -> "Result | None":
+        """Collect the changes that are in the histories. Return an error if some of those needed are gone."""
+        key, is_prefix, at = self.key, self.is_prefix, self._at
+        gone = [part.first for part in parts if at < part.first and part.may_have_trimmed(key, is_prefix, at)]
+        if gone:
+            return Result(COMPACTED, max(gone))
+        records = parts[0].matching(key, is_prefix, at)
+        if len(parts) > 1:
+            records = _merged(records, parts[1].matching(key, is_prefix, at))
+        for record in records:
+            if self._flags & PREVIOUS:
+                part = parts[0] if parts[0].has(record[0]) else parts[1]
+                if record[0] < part.first_previous:
+                    return Result(COMPACTED, part.first_previous) if record[4] else Result(INVALID, None, NO_PREVIOUS)
             if not self._collect(record):
                 break
-        self._at = max(self._at, history.next)
+        self._at = max(at, parts[0].next)
         return None
 
     def _collect(self, record: "Record") -> bool:
@@ -148,3 +156,16 @@ class Watcher:
             is_last = transaction != after if transaction else None
             changes.append((revision, key, value, previous if self._flags & PREVIOUS else None, is_last))
         return Result(DONE, (self._at, changes))
+
+
+def _merged(some: "Iterator[Record]", others: "Iterator[Record]") -> "Iterator[Record]":
+    """Yield the records of two histories by revision."""
+    other = next(others, None)
+    for record in some:
+        while other is not None and other[0] < record[0]:
+            yield other
+            other = next(others, None)
+        yield record
+    if other is not None:
+        yield other
+        yield from others

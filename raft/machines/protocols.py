@@ -407,6 +407,31 @@ class IndexedWatcher(Protocol):
     def on_reset(self) -> None: ...
 
 
+class ClockedStore(Protocol):
+    """How a `SessionMachine` tells the store the time of day; see `kv_deadlines`."""
+
+    def __quorate_time__(self, term: int, earliest_ms: int, latest_ms: int) -> None: ...
+
+    def __quorate_awaits_time__(self, term: int) -> bool: ...
+
+
+class UpdatedStore(Protocol):
+    """What `kv_updates` and `kv_windows` need of the store. The names are private, since users subclass the store."""
+
+    _leases: Any
+    _now_ms: int
+
+    def _value_of(self, key: bytes) -> bytes | None: ...
+
+    def _live_value_of(self, key: bytes) -> bytes | None: ...
+
+    def _range(self, start: bytes, end: bytes | None, limit: int) -> tuple[int, list[Any], bytes | None]: ...
+
+    def _are_limits_full(self) -> bool: ...
+
+    def _use(self, key: bytes) -> None: ...
+
+
 class WatchedStore(Protocol):
     """What a `kv_watchers.Watcher` needs of the store."""
 

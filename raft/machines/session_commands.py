@@ -20,6 +20,8 @@
 - `CHECK`: has no effect on a typed machine, and is invalid for any other. Leaders up to 0.4.0 propose it.
 - `RELEASE`: for a typed machine, from feature level 7 on; see `quorate.typed.releases.entries`.
 - `QUOTA`: limits a typed machine's state, from feature level 7 on; see `machine_quota.py`.
+- `TIME`: for the store, from feature level 8 on: how far the wall clock is ahead of log time at the least and at the
+  most, as signed 8-byte numbers; proposed by the leader, see `raft/members/timekeeper.py`.
 
 Releases at feature level 1 treat `LIMITS`, `CLOSE` and `OPEN` as invalid, so none is proposed below `CLOSING_LEVEL`.
 The same holds for `MACHINE`, `COMPARE` and `EXPECT` below `MACHINE_LEVEL`, and for the store's kinds below
@@ -51,6 +53,7 @@ CHECK = 15
 VERDICT = 16
 RELEASE = 17
 QUOTA = 18
+TIME = 19
 TYPED_KINDS = (b"\x0d", b"\x0e", b"\x0f", b"\x10")
 # `COMPARE`, `SCHEMA`, `VERDICT` and `RELEASE`, for which a typed machine may read or convert its whole state.
 WHOLE_STATE_KINDS = (b"\x08", b"\x0d", b"\x10", b"\x11")
@@ -60,6 +63,7 @@ MACHINE_LEVEL = 4  # the feature level that introduces `MACHINE`, `COMPARE` and 
 STORE_LEVEL = 5  # the feature level that introduces `STORE` and `STORE_SESSION`
 
 MAX_NUMBER = (1 << 63) - 1
+MAX_WALL_MS = 1 << 46  # in the year 4199
 FIRST_CHOSEN = 1 << 62  # session ids from this value up are chosen by the proposer; lower ids are entry indexes
 _HEADER = ">BQQQ"
 HEADER_BYTES = 25  # per-command overhead of a session
@@ -153,6 +157,19 @@ def set_schema(payload: bytes) -> bytes:
 def set_clock(wall_ms: int, seed: bytes) -> bytes:
     """Encode a command that ties log time to the wall clock, in milliseconds since 1970, and seeds random values."""
     return b"\x0e" + wall_ms.to_bytes(6, "big") + seed
+
+
+def set_time(earliest_ms: int, latest_ms: int) -> bytes:
+    """Encode a command that tells the store the bounds of the wall clock, less log time."""
+    return struct.pack(">Bqq", TIME, earliest_ms, latest_ms)
+
+
+def bounds_in(data: bytes) -> "tuple[int, int] | None":
+    """Return the arguments of `set_time`; None if the bytes are no such command."""
+    if len(data) != 17 or data[0] != TIME:
+        return None
+    _, earliest_ms, latest_ms = struct.unpack(">Bqq", data)
+    return (earliest_ms, latest_ms) if -(1 << 60) < earliest_ms <= latest_ms < 1 << 60 else None
 
 
 def verdict(kind: int, index: int, has_majority: bool, table: bytes) -> bytes:

@@ -7,7 +7,7 @@ before, under any leader, the wrapper returns the original reply, and the state 
 
 from ..entries import COMMAND
 from ..errors import ReadFailed
-from ..features import BASE_LEVEL, FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL, TRANSACTION_LEVEL
+from ..features import BASE_LEVEL, FEATURE_LEVEL, RELEASE_LEVEL, SCHEMA_LEVEL, TIME_LEVEL, TRANSACTION_LEVEL
 from . import result_codec, revocations, sections
 from .capabilities import Capabilities
 from .chunks import chunks_of
@@ -38,6 +38,7 @@ from .session_commands import (
     TYPED_KINDS,
     VERDICT,
     StoreBytes,
+    bounds_in,
     decode,
     numbers_in,
     plain,
@@ -241,6 +242,21 @@ class SessionMachine:
         """Whether the store beside the machine answers a query."""
         return type(query) is StoreBytes
 
+    def uses_store(self) -> bool:
+        """Whether the cluster has a store in use, which needs `TIME` entries."""
+        if self.side is None:
+            return Capabilities(self._machine).clocked is not None
+        return self.side.is_used or self.began_as_store
+
+    def reads_store(self, query: object) -> bool:
+        """Whether a query may be for the store, be that the machine or beside it."""
+        return self.side is None or self.began_as_store or self.is_for_store(query)
+
+    def awaits_time(self, term: int) -> bool:
+        """Whether the store has keys with a TTL, and no `TIME` entry of this term."""
+        store = Capabilities(self._machine if self.side is None else self.side.store).clocked
+        return store is not None and store.__quorate_awaits_time__(term)
+
     def used_ms(self, id: int) -> "int | None":
         """Return the log time of a session's last use; None if it is unknown."""
         return self._table.used_ms(id)
@@ -318,6 +334,17 @@ class SessionMachine:
             self._usual = Reply(APPLIED, encoded)
         return self._usual
 
+    def _set_time(self, entry: "Entry", bounds: "tuple[int, int]") -> Reply:
+        side = self.side
+        if side is not None:
+            side.use(entry.stamp_ms, self._level_at(entry.index))
+            if self._timed_store is None:
+                self._follow_store()
+        store = Capabilities(self._machine if side is None else side.store).clocked
+        if store is not None:
+            store.__quorate_time__(entry.term, *bounds)
+        return Reply(APPLIED)
+
     def _follow_store(self) -> None:
         """Pass log time to the store only while it is in use, so that other clusters do not pay for it."""
         if self.side is not None and self.side.is_used:
@@ -341,6 +368,9 @@ class SessionMachine:
         if self.typed is not None and entry.data[:1] == bytes([QUOTA]) and self._level_at(entry.index) >= RELEASE_LEVEL:
             self.typed.change_quota(entry.data[1:])
             return Reply(APPLIED, b"")
+        bounds = bounds_in(entry.data)
+        if bounds is not None and self._level_at(entry.index) >= TIME_LEVEL:
+            return self._set_time(entry, bounds)
         table = self._table
         has_version = False
         try:

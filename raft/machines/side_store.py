@@ -64,13 +64,17 @@ class SideStore:
         self.active_level: Callable[[], int] = lambda: FEATURE_LEVEL
         self._initial = b"".join(store.snapshot())
 
-    def apply(self, command: bytes, now_ms: int, level: int = STORE_LEVEL) -> bytes:
-        """Apply a command at a log time and level. From the first on, the caller must pass log time to the store."""
-        store = self.store
-        store.__quorate_level__(level)
+    def use(self, now_ms: int, level: int) -> None:
+        """Prepare for an entry at a log time and level. From the first on, the caller must pass log time on."""
+        self.store.__quorate_level__(level)
         if not self.is_used:
             self.is_used = True
-            store.pass_time(now_ms)
+            self.store.pass_time(now_ms)
+
+    def apply(self, command: bytes, now_ms: int, level: int = STORE_LEVEL) -> bytes:
+        """Apply a command; see `use`."""
+        self.use(now_ms, level)
+        store = self.store
         return store.encode_result(store.apply(command))
 
     def read(self, query: StoreBytes) -> StoreBytes:

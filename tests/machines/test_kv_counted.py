@@ -537,7 +537,7 @@ def test_unordered_keys_are_restored_in_order():
 
     assert [item[0] for item in range_of(store)[1]] == sorted(set(names))
     items = [(name, (1).to_bytes(8, "big"), None) for name in names]
-    store.restore([b"".join(kv_snapshot.encode(0, [], 2, [], 1100, [items]))])
+    store.restore([b"".join(kv_snapshot.encode(kv_leases.Leases(), kv_history.History(2), 1100, [items]))])
     assert [item[0] for item in range_of(store)[1]] == sorted(set(names))
 
 

@@ -73,7 +73,7 @@ def test_snapshot_begins_without_a_row_for_each_lease_and_ignores_later_renewals
     leases.end(2)
 
     assert work.largest_bytes < 2 * sys.getsizeof(leases.by_id)
-    assert list(rows) == [(id, 1000, 1000, kv_leases.GRANTED) for id in range(1, 5001)]
+    assert [(id, lease.until_ms) for id, lease in rows] == [(id, 1000) for id in range(1, 5001)]
 
 
 def test_first_job_after_a_restore_does_not_search_all_slots():

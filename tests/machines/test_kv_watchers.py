@@ -156,7 +156,7 @@ keys = st.binary(min_size=1, max_size=3).map(lambda key: bytes(byte % 5 for byte
 
 @given(st.lists(keys, min_size=1, max_size=120), keys, st.booleans(), st.integers(0, 130))
 def test_summary_never_denies_a_change(changed, key, is_prefix, revision):
-    summary = kv_summary.summarize(5, changed)
+    summary = kv_summary.summarize(5, changed, list(range(5, 5 + len(changed))))
 
     later = changed[max(revision - 5, 0) :]
     has_changed = any(each.startswith(key) if is_prefix else each == key for each in later)

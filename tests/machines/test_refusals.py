@@ -68,7 +68,7 @@ def test_malformed_history_is_rejected(details, problem):
 @pytest.mark.parametrize(
     ("snapshot", "problem"),
     [
-        (b"\0\0\4", "later format"),
+        (b"\0\0\5", "later format"),
         (b"\0\0\1" + struct.pack(">4QH", 0, 0, 2, 1, 0), "the key has 0"),
         (b"\0\0\1" + struct.pack(">4QHcBI", 0, 0, 2, 1, 1, b"k", 1, 1 << 21), "the value has"),
         (b"\0\0\1" + struct.pack(">5QHcIQQ", 0, 0, 2, 0, 0, 1, b"k", 0, 1, 9), "bytes follow"),

@@ -14,6 +14,8 @@ from quorate.raft.entries import COMMAND, CONFIGURATION, Entry
 from quorate.raft.errors import MalformedConfiguration
 from quorate.raft.features import FEATURE_LEVEL
 from quorate.raft.machines import kv_snapshot
+from quorate.raft.machines.kv_history import History
+from quorate.raft.machines.kv_leases import Leases
 from quorate.raft.membership import Configuration
 from quorate.raft.ready import Write
 from quorate.raft.snapshot import Snapshot
@@ -66,7 +68,9 @@ def test_backup_with_counters_near_overflow_is_rejected(numbers, tmp_path):
 @pytest.mark.parametrize(("revision", "lease"), [(MAXIMUM, 0), (1, MAXIMUM)])
 def test_store_with_counters_near_overflow_is_rejected(revision, lease, machine, tmp_path):
     item = (b"key", b"value" + (1).to_bytes(8, "big"), None)
-    content = b"".join(kv_snapshot.encode(lease, [], revision, [], 1, [[item]]))
+    leases = Leases()
+    leases.last = lease
+    content = b"".join(kv_snapshot.encode(leases, History(revision), 1, [[item]]))
     write_backup(tmp_path / "file", Snapshot(5, 1, 1, Configuration(("a",))), [bytes(8), content])
     ran = CliRunner().invoke(
         cli, ["restore", "--members", "n1", str(tmp_path / "file"), str(tmp_path / "new"), *machine]

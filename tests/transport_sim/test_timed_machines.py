@@ -80,8 +80,8 @@ class LongMemory(KeyValue):
 
     def restore(self, chunks):
         super().restore(chunks)
-        for id, ttl_ms, until_ms, _ in self._leases.items():
-            self._leases.keep_alive(id, until_ms + ttl_ms)
+        for id, lease in self._leases.items():
+            self._leases.keep_alive(id, lease.until_ms + lease.ttl_ms)
 
 
 @pytest.mark.system

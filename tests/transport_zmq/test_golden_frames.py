@@ -7,6 +7,7 @@ from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
+from quorate.raft.members.timekeeper import ClockNote
 from quorate.raft.messages import MESSAGES
 from quorate.transport_zmq.wire.codec import KINDS, MessageUnpacker
 from quorate.transport_zmq.wire.frame import split
@@ -18,7 +19,16 @@ from tests.golden.wire.write import FOLDER, SAMPLES, file_of, golden_frame, mess
 
 def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():
     # Boards need not know these.
-    of_servers = (MachineNote, DigestReport, SchemaNote, ChecksumReport, ReleaseNote, StateRequest, StateChunk)
+    of_servers = (
+        MachineNote,
+        DigestReport,
+        SchemaNote,
+        ChecksumReport,
+        ReleaseNote,
+        StateRequest,
+        StateChunk,
+        ClockNote,
+    )
     classes = {kind.__name__ for kind in (*MESSAGES, *of_servers)}
 
     assert {kind.__name__ for kind in KINDS.values()} == classes

@@ -246,7 +246,7 @@ class Host:
         if world.setting.boards:
             behaviour = RaftActor(*ports)
         else:
-            behaviour = server_actor(*ports, restorer, self.is_late, slicer=self.new_slicer())
+            behaviour = server_actor(*ports, restorer, self.is_late, slicer=self.new_slicer(), wall=self.wall)
         actor = SimActor(
             behaviour,
             world.scheduler,

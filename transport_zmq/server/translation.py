@@ -20,6 +20,7 @@ from quorate.raft.machines.session_commands import (
     SESSION,
     STORE_KINDS,
     STORE_SESSION,
+    TIME,
     TYPED_KINDS,
     StoreBytes,
     close,
@@ -74,7 +75,7 @@ BATCHABLE_COMMAND = re.compile(
 _PLAIN = plain(b"")  # the prefix of a command without a session
 _SESSIONLESS = _PLAIN, plain(StoreBytes())
 _LIMITS = set_limits(b"")
-_OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1], release_command(b""), *TYPED_KINDS
+_OF_MEMBERS = set_machine(b""), compare(), expect_state(0, 0)[:1], release_command(b""), bytes([TIME]), *TYPED_KINDS
 _REGISTER = register()
 
 

@@ -31,6 +31,7 @@ from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
 from quorate.raft.members.state_transfer import StateChunk, StateRequest
+from quorate.raft.members.timekeeper import ClockNote
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import (
     Append,
@@ -60,8 +61,8 @@ from .frame import Header
 from .limits import Limits
 from .rows import KEPT_BYTES, MAX_ARRAY_LENGTH, long_rows, may_nest
 
-# The message numbers of all wire versions. A number is never reused, and a new number needs a new wire version, because
-# a release that does not know a number drops the whole frame.
+# The message numbers of all wire versions. A number is never reused, and a new one is sent only from a new feature
+# level on, because a release that does not know a number drops the whole frame.
 KINDS: dict[int, type[Any]] = {
     1: PreVoteRequest,
     2: PreVoteReply,
@@ -88,6 +89,7 @@ KINDS: dict[int, type[Any]] = {
     23: ReleaseNote,  # since version 6
     24: StateRequest,  # since version 6
     25: StateChunk,  # since version 6
+    26: ClockNote,  # since feature level 8
 }
 
 

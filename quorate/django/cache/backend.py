@@ -14,6 +14,7 @@ from django.core.exceptions import SynchronousOnlyOperation
 
 from quorate.actors.errors import NotANumber
 from quorate.actors.runtime.loop import run
+from quorate.client.store.updates import read_session
 from quorate.django.process import get_member
 
 from . import entries, sessions, writes
@@ -105,6 +106,8 @@ class Cache(BaseCache):
         read_locally = self._local_reader(key)
         if read_locally is not None:
             return read_locally(self._key(key, version))
+        if sessions.is_session(key):
+            return run(read_session(_blocking(), self._key(key, version), self._timeout_s))
         return get_member().get(self._key(key, version), self._timeout_s)
 
     async def _aread(self, key: Any, version: int | None) -> bytes | None:
@@ -112,6 +115,8 @@ class Cache(BaseCache):
         if read_locally is not None:
             return read_locally(self._key(key, version))
         calls = await _awaitable()
+        if sessions.is_session(key):
+            return await read_session(calls, self._key(key, version), self._timeout_s)
         return await calls.get(self._key(key, version), self._timeout_s)
 
     def _read_together(self, keys: list[Any], version: int | None) -> dict[Any, bytes | None]:

@@ -17,10 +17,11 @@ from quorate.actors.log import logger
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.transactions import AsyncTransaction
 from quorate.raft.errors import QuorateError
+from quorate.raft.machines.kv_commands import SCHEDULE_CLAIMS
 from quorate.runtime.schedules import PREFIX, Progress
 
 ALL = b"quorate/schedule"
-CLAIMS = b"quorate/scheduler/claims/"
+CLAIMS = SCHEDULE_CLAIMS
 OFFERS = b"quorate/scheduler/offers/"
 TOKEN = b"quorate/scheduler/token"
 

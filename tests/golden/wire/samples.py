@@ -7,6 +7,7 @@ from raft.members.releases import ReleaseNote
 from raft.members.schema_changes import SchemaNote
 from raft.members.state_comparison import DigestReport
 from raft.members.state_transfer import StateChunk, StateRequest
+from raft.members.timekeeper import ClockNote
 from raft.membership import Configuration
 from raft.messages import (
     Append,
@@ -74,6 +75,7 @@ MESSAGES = (
     ReleaseNote("n1", 8, 1, b"\x00a plan\xff"),
     StateRequest("n1", 8, 43, 1024),
     StateChunk("n1", 8, 43, 0xFEDCBA9876543210, 1024, b"\x00a chunk\xff", True),
+    ClockNote("n1", 8, 900, 1_800_000_000_000),
 )
 for _message in MESSAGES:
     _message.incarnation = INCARNATION
@@ -83,6 +85,6 @@ NEW_IN = {
     2: (NotMember,),
     4: (MachineNote, DigestReport),
     5: (SchemaNote, ChecksumReport),
-    6: (ReleaseNote, StateRequest, StateChunk),
+    6: (ReleaseNote, StateRequest, StateChunk, ClockNote),
 }
 """The classes that the older versions do not know."""

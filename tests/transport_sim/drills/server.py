@@ -95,7 +95,7 @@ class Server:
         self.sessions = stack.sessions
         self.level = host.level
         ports = (host.clock, host.new_timer(self._ring), self, self, stack.top, self, host.new_restorer())
-        self.actor = server_actor(node, *ports, self._is_late, self, host.new_slicer())
+        self.actor = server_actor(node, *ports, self._is_late, self, host.new_slicer(), wall=host.wall)
         self.actor.shared.on_unreadable = self.unreadable.append
         self._is_locked = False
         receive = partial(self._cluster.audit.handle, host, receive=self.actor.on_receive)

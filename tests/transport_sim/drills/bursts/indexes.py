@@ -124,7 +124,7 @@ class IndexBurst:
 def _check_summary(rng: RandomSource) -> None:
     """A summary of changes never misses one. It is exact for keys, and for first bytes if there are only a few."""
     keys = [rng.pick((b"a", b"c", b"e")) + rng.pick((b"", b"1", b"12", b"3")) for _ in range(rng.between(1, 8))]
-    summary = small("kv_summary").summarize(10, keys)
+    summary = small("kv_summary").summarize(10, keys, list(range(10, 10 + len(keys))))
     start = rng.between(0, len(keys) - 1)
     for key in b"a", b"b", b"c", b"c2", b"d", *keys:
         what = f"whether {key!r} has changed in {keys} from {start} on"

@@ -99,7 +99,16 @@ class UnwrappedHost:
         self.store: Any = stack.store
         self._replay = stack.replay
         behaviour = server_actor(
-            node, self.clock, self.timer, self, self.disk, stack.top, Observer(), Restorer(), lambda: False
+            node,
+            self.clock,
+            self.timer,
+            self,
+            self.disk,
+            stack.top,
+            Observer(),
+            Restorer(),
+            lambda: False,
+            wall=self._wall,
         )
         self.actor = SimActor(
             behaviour, cluster.scheduler, behaviour.on_receive, lambda _: False, lambda: 0, self._end_batch, self._fail
