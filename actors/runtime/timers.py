@@ -59,6 +59,7 @@ class ClusterClock:
         self._longest_stretch_ms = longest_stretch_ms
         self._source = source
         self._read_ms = self._now_ms = source.now_ms()
+        self._epoch_ms = SystemWall().wall_ms() - self._now_ms
         # One watcher runs just before the loop waits and the other just after. Neither wakes the loop.
         self._before_waiting: Any = loop.prepare(ref=False, priority=loop.MINPRI)
         self._before_waiting.start(self.now_ms)
@@ -71,6 +72,10 @@ class ClusterClock:
             self._now_ms += min(read_ms - self._read_ms, self._longest_stretch_ms)
             self._read_ms = read_ms
         return self._now_ms
+
+    def wall_ms(self) -> int:
+        """Return the wall clock for the store's TTLs, which pauses too."""
+        return self._epoch_ms + self.now_ms()
 
     def _count_waiting(self) -> None:
         read_ms = self._source.now_ms()

@@ -148,7 +148,12 @@ class NodeActor(GeventActor, NodeView):
         self._restorer = runner.restorer(self.actor_ref, self.state_lock)
         ports = (clock, self._timer, transport, storage, self._stack.top, observer, self._restorer)
         self._raft = server_actor(
-            self._node, *ports, runner.lateness(self), self.state_lock, runner.slicer(), wall=wall
+            self._node,
+            *ports,
+            runner.lateness(self),
+            self.state_lock,
+            runner.slicer(),
+            wall=clock if hasattr(clock, "wall_ms") else wall,  # see `ClusterClock`
         )
         self._timekeeper = self._raft.timekeeper
         self._raft.shared.on_unreadable = partial(_log_unreadable, id)

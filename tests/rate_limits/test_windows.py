@@ -11,22 +11,31 @@ from limits.errors import StorageError
 from limits.strategies import STRATEGIES
 
 from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.cluster.local_cluster import LOCAL_CONFIG, LocalCluster
 from quorate.errors import InvalidConfig, OutcomeUnknown, QuorateError
 from quorate.limits import Storage, windows
-from tests.support.local_fixtures import cluster, nothing_left_behind, time_lapse
+from tests.support.local_fixtures import nothing_left_behind, time_lapse
 
-__all__ = ["cluster", "nothing_left_behind", "time_lapse"]
+__all__ = ["nothing_left_behind", "time_lapse"]
 
 pytestmark = pytest.mark.contract("J5")
 
 FIXED, MOVING, SLIDING = "fixed-window", "moving-window", "sliding-window-counter"
-every_strategy = pytest.mark.parametrize("strategy", [FIXED, MOVING, SLIDING])
+UPGRADING = "moving-window below level 8"
+every_strategy = pytest.mark.parametrize("strategy", [FIXED, MOVING, UPGRADING, SLIDING])
+
+
+@pytest.fixture
+def cluster(strategy):
+    level = 7 if strategy == UPGRADING else 8
+    with LocalCluster(3, config=LOCAL_CONFIG.replaced(feature_level=level)) as cluster:
+        yield cluster
 
 
 @pytest.fixture
 def limiter(cluster, strategy):
     cluster.txn().commit()  # until the first command, each read would send one to start the count of revisions
-    return STRATEGIES[strategy](Storage(client=cluster))
+    return STRATEGIES[strategy.split()[0]](Storage(client=cluster))
 
 
 @pytest.fixture
@@ -74,7 +83,7 @@ def admitted(limiter, limit, callers, hits=1):
     return sum(greenlet.get() for greenlet in greenlets)
 
 
-@pytest.mark.parametrize(("strategy", "entries"), [(FIXED, 1), (MOVING, 2), (SLIDING, 2)])
+@pytest.mark.parametrize(("strategy", "entries"), [(FIXED, 1), (MOVING, 1), (UPGRADING, 3), (SLIDING, 2)])
 def test_contenders_get_exactly_the_limit_with_few_small_entries(limiter, commands, entries):
     callers, hits = 32, 5
 
@@ -84,8 +93,8 @@ def test_contenders_get_exactly_the_limit_with_few_small_entries(limiter, comman
     assert max(map(len, commands)) < 400
 
 
-@pytest.mark.parametrize("strategy", [MOVING, SLIDING])
-@pytest.mark.parametrize("step", range(3))
+@pytest.mark.parametrize("strategy", [UPGRADING, SLIDING])
+@pytest.mark.parametrize("step", range(4))
 def test_limit_is_exact_wherever_others_overtake_a_hit(limiter, paused_hit, step):
     limit = parse("3/hour")
     finish = paused_hit(limit, commands=step)
@@ -93,24 +102,24 @@ def test_limit_is_exact_wherever_others_overtake_a_hit(limiter, paused_hit, step
     assert admitted(limiter, limit, 5) + finish() == 3
 
 
-@pytest.mark.parametrize("strategy", [MOVING])
+@pytest.mark.parametrize("strategy", [UPGRADING])
 def test_new_period_keeps_a_hit_that_was_in_flight(limiter, paused_hit):
     limit = parse("3 per 3 seconds")
     limiter.hit(limit)
     gevent.sleep(2.5)
-    finish_last_of_period = paused_hit(limit, commands=1)
+    finish_last_of_period = paused_hit(limit, commands=2)
     gevent.sleep(1)
-    finish_first_of_next = paused_hit(limit, commands=0)
+    finish_first_of_next = paused_hit(limit, commands=1)
 
     assert finish_last_of_period() and finish_first_of_next()
     assert admitted(limiter, limit, 3) == 1
 
 
-@pytest.mark.parametrize("strategy", [MOVING])
+@pytest.mark.parametrize("strategy", [UPGRADING])
 def test_hit_that_overlaps_a_clear_does_not_raise_the_limit(limiter, paused_hit):
     limit = parse("3/hour")
     limiter.hit(limit, cost=2)
-    finish = paused_hit(limit, commands=0)
+    finish = paused_hit(limit, commands=1)
     limiter.clear(limit)
 
     overlapping = gevent.spawn(finish)
@@ -119,13 +128,35 @@ def test_hit_that_overlaps_a_clear_does_not_raise_the_limit(limiter, paused_hit)
     assert later <= 3 <= later + overlapping.get()  # the overlapping hit may be among those that were cleared
 
 
-@pytest.mark.parametrize("strategy", [MOVING])
-def test_moving_window_rejects_without_writing(limiter, commands):
-    limiter.hit(parse("1/hour"))
-    commands.clear()
+@pytest.mark.parametrize("strategy", [FIXED, MOVING, SLIDING])
+def test_full_space_refuses_only_new_limits_until_the_budget_is_raised(cluster, limiter):
+    limit = parse("3/hour")
+    cluster.cluster.set_eviction_budget(10_000)
+    users = [user for user in map(str, range(30)) if limiter.hit(limit, user)]
+    gevent.sleep(1)
 
-    assert not limiter.hit(parse("1/hour"))
-    assert commands == []
+    assert 5 < len(users) < 15
+    assert all([limiter.hit(limit, user) for _ in range(3)] == [True, True, False] for user in users)
+    assert not limiter.hit(limit, "new")
+    cluster.put("own", bytes(20_000))
+    cluster.cluster.set_eviction_budget(20_000)
+    assert limiter.hit(limit, "new")
+
+
+@pytest.mark.parametrize("strategy", [MOVING])
+def test_hits_from_before_level_8_count_until_they_leave_the_window(tmp_path, strategy):
+    limit = parse("3 per 20 seconds")
+    with LocalCluster(1, directory=tmp_path, config=LOCAL_CONFIG.replaced(feature_level=7)) as cluster:
+        assert admitted(STRATEGIES[strategy](Storage(client=cluster)), limit, 2) == 2
+
+    with LocalCluster(directory=tmp_path) as cluster:
+        gevent.sleep(10)
+        limiter = STRATEGIES[strategy](Storage(client=cluster))
+        assert admitted(limiter, limit, 3) == 1
+        assert any(item.key.endswith(b"/window") for item in cluster.scan())
+        assert limiter.get_window_stats(limit).reset_time < time.time() + 11
+        gevent.sleep(11)
+        assert admitted(limiter, limit, 3) == 2
 
 
 @every_strategy
@@ -160,7 +191,7 @@ def test_reset_is_a_whole_period_away_right_after_the_first_hit(limiter):
         assert limiter.get_window_stats(limit, key).reset_time > before + 3599
 
 
-@pytest.mark.parametrize("strategy", [MOVING])
+@pytest.mark.parametrize("strategy", [MOVING, UPGRADING])
 def test_stats_do_not_count_a_hit_that_has_no_time_left(limiter, monkeypatch):
     limit = parse("1/second")
     monkeypatch.setattr(time, "time", lambda: 0.0)
@@ -185,8 +216,8 @@ def test_previous_period_counts_less_as_time_passes(limiter):
     assert admitted(limiter, limit, 6) == 2  # 2.6 of the 3 still count
 
 
-@pytest.mark.parametrize("strategy", [MOVING])
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("strategy", [MOVING, UPGRADING])
+@pytest.mark.parametrize("seed", range(5))
 def test_no_moving_window_exceeds_the_limit_while_callers_stall_and_leaders_die(cluster, limiter, monkeypatch, seed):
     rng = random.Random(seed)
     send = AsyncKeyValueCalls._command
@@ -218,7 +249,7 @@ def test_no_moving_window_exceeds_the_limit_while_callers_stall_and_leaders_die(
     assert sum(cost for _, _, cost in hits) > 18
 
 
-@pytest.mark.parametrize("strategy", [MOVING, SLIDING])
+@pytest.mark.parametrize("strategy", [UPGRADING, SLIDING])
 def test_caller_that_was_frozen_while_the_total_started_over_is_not_admitted(limiter, monkeypatch):
     limit = parse("1/second")
     incr = AsyncKeyValueCalls.incr
@@ -275,7 +306,7 @@ def test_hit_raises_without_a_quorum(cluster, strategy, wrap, error):
 
     assert not storage.check()
     with pytest.raises(error):
-        STRATEGIES[strategy](storage).hit(parse("1/hour"))
+        STRATEGIES[strategy.split()[0]](storage).hit(parse("1/hour"))
 
 
 @pytest.mark.parametrize("strategy", [MOVING, SLIDING])

@@ -17,6 +17,7 @@ from threading import get_ident
 
 import gevent
 
+from quorate.actors.runtime.timers import MonotonicClock
 from quorate.system import clocks
 from quorate.system.loops import prefer_libev
 
@@ -244,5 +245,7 @@ def lapse(monkeypatch, quickness=QUICKNESS):
 
     monkeypatch.setattr(time, "monotonic", monotonic)
     monkeypatch.setattr(clocks, "read_ns", clock_ns)
+    epoch_ms = int(1000 * time.time()) - clocks.now_ms()
+    monkeypatch.setattr(MonotonicClock, "wall_ms", lambda _: epoch_ms + clocks.now_ms(), raising=False)  # for TTLs
     yield
     loop.end()

@@ -65,6 +65,7 @@ class ManualClock:
         self._now_ms = MonotonicClock.now_ms()
         self._deadlines = {}
         monkeypatch.setattr(MonotonicClock, "now_ms", lambda _: self._now_ms)
+        monkeypatch.setattr(MonotonicClock, "wall_ms", lambda _: self._now_ms, raising=False)  # as in `ClusterClock`
         monkeypatch.setattr(GeventTimer, "set", lambda timer, due_ms: self._deadlines.update({timer: due_ms}))
 
     def advance(self, delay_ms):
