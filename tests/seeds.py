@@ -29,6 +29,7 @@ MIXES = (
     ("workers apps increments", "rentals"),
     ("releases", PROGRAMS),
     ("bucket", ""),
+    ("floods", ""),
 )
 TYPED_MIXES = ("deploys", "releases", "workers rentals", "deploys", "workers releases", "workers rentals apps")
 TYPED_STRIDE = 40  # any 40 consecutive cluster runs have each focus, and so some with a typed machine

@@ -11,6 +11,7 @@ from collections import Counter
 from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
+from tests.floods.floods import Floods
 from tests.lives.bucket import Bucket
 from tests.lives.lives import Lives
 from tests.lives.replicas import Replicas
@@ -45,6 +46,7 @@ WORKLOADS = {
         Replicas,
         Bucket,
         Rentals,
+        Floods,
     )
 }
 
@@ -54,6 +56,9 @@ def simulation(seed, *workloads):
     rng = RandomSource(seed).fork("size")
     if workloads == (Lives,):
         return ServiceRun(seed, rng.pick((1, 1, 3, 3, 3, 5)), seconds=rng.between(1, 40), workloads=workloads)
+    if Floods in workloads:
+        nodes = rng.pick((1,) * 6 + (3,) * 7 + (2, 4, 5))
+        return ServiceRun(seed, nodes, seconds=rng.between(1, 3), workloads=workloads)
     if Bucket in workloads:
         return ServiceRun(seed, rng.pick((1,) * 8 + (3,) * 16 + (5,)), seconds=1, workloads=workloads)
     if Replicas in workloads:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Sequence
+from typing import Any, cast
 
+from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.side_store import new_store
 from quorate.transport_sim.workloads.vault_model import CheckedVault
 from quorate.transport_sim.world.agreement import Answer
 from quorate.transport_sim.world.application import Application
+from quorate.transport_sim.world.captures import Captures
 from quorate.transport_sim.world.machine import Machine, Query, RecordingStore, SnapshotMachine
 
 TYPED_PADDING = 5  # before a snapshot has its machine's name, a lower first byte makes it the store's
@@ -17,6 +20,7 @@ class Releases(Application):
     """Builds the machines of a service. No class can run every release's entries, so the checker's has none.
 
     Attributes:
+        is_store: whether the machine is the store itself, which records no commands.
         model: the checker's machine, which knows the committed commands and the version in force.
         answers: by position, each command that a member has applied, and the first answer of the code in force to it,
             or else the latest provisional one.
@@ -24,12 +28,15 @@ class Releases(Application):
 
     def __init__(self, first: type[Any] | None) -> None:
         super().__init__(first, model=CheckedVault)
+        self.is_store = first is KeyValue
         self.follows_levels = True
         self.model = SnapshotMachine()
         self.answers: dict[int, tuple[bytes, int | Answer]] = {}
         self._certain: set[int] = set()
 
     def machine(self, owner: str = "", *, agrees: bool = True, version: int = 1, make: Any = None) -> Machine:
+        if self.is_store:
+            return cast(Machine, _BareStore())
         if owner:
             machine = super().machine(owner, agrees=False, version=1, make=make)
             machine.min_padding = TYPED_PADDING
@@ -69,8 +76,33 @@ def _accept_encoded_queries(machine: Machine) -> None:
     machine.read = read_encoded  # type: ignore[method-assign]
 
 
+class _BareStore(KeyValue):
+    """The store as a member's machine, with the attributes that the checks expect of a `Machine`."""
+
+    commands: Sequence[bytes] = []
+    captures = Captures("")
+    side = None
+    typed = None
+    violation = None
+    oldest = 1
+    in_force = 1
+    is_changed = False
+    is_provisional = False
+    gave_provisional = False
+
+    @property
+    def store(self) -> KeyValue:
+        return self
+
+
 class _UnrecordedStore(RecordingStore):
     """The store as the shipped recipes call it: their commands carry no sender, so they cannot be recorded."""
+
+    def __quorate_time__(self, term: int, earliest_ms: int, latest_ms: int) -> None:
+        self.inner.__quorate_time__(term, earliest_ms, latest_ms)
+
+    def __quorate_awaits_time__(self, term: int) -> Any:
+        return self.inner.__quorate_awaits_time__(term)
 
     def apply(self, command: bytes) -> Any:
         self._machine.check_is_whole("gets a command for its store")

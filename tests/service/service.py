@@ -162,7 +162,8 @@ class Service(Environment, ExitStack):
         self.heal()
         recovery = Recovery(self.cluster, gone=self.sites.keys() - self.deployed)
         recovery.elect()
-        recovery.commit()
+        if not self.releases.is_store:  # it would refuse the commands of this check
+            recovery.commit()
         recovery.answer()
         recovery.converge()
         recovery.check_outcomes(self.ledgers, [command for each in self.ledgers for command in each.proposed])

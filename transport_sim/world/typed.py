@@ -135,15 +135,19 @@ class TypedHooks:
 
 
 class SimWall:
-    """A host's wall clock, which is a little wrong, and its random seeds; see `raft.members.wall_clock`."""
+    """A host's wall clock, which is a little wrong, and its random seeds; see `raft.members.wall_clock`.
+
+    Attributes:
+        skew_ms: its lead over virtual time. Changing this makes the clock jump.
+    """
 
     def __init__(self, scheduler: Scheduler, rng: RandomSource) -> None:
         self._scheduler = scheduler
         self._rng = rng
-        self._skew_ms = rng.between(-MAX_SKEW_MS, MAX_SKEW_MS)
+        self.skew_ms = rng.between(-MAX_SKEW_MS, MAX_SKEW_MS)
 
     def wall_ms(self) -> int:
-        return START_MS + self._skew_ms + self._scheduler.now_us // 1000
+        return START_MS + self.skew_ms + self._scheduler.now_us // 1000
 
     def seed(self) -> bytes:
         return self._rng.between(0, 1 << 52).to_bytes(16)
