@@ -196,6 +196,23 @@ SECTIONS = {
         Metric("store_keys", GAUGE, "Keys in the store."),
         Metric("store_leases", GAUGE, "Leases, including those of locks and of keys with a TTL."),
     ),
+    "Evictable keys": (
+        Metric("group_size_bytes", GAUGE, "Size of a group's keys, as counted against its budget.", ("group",)),
+        Metric(
+            "group_budget_bytes",
+            GAUGE,
+            "The eviction budget. All groups share it, except that `limits` has as much for itself.",
+            ("group",),
+        ),
+        Metric("group_evictions_total", COUNTER, "Keys that were evicted, in the life of the cluster.", ("group",)),
+        Metric(
+            "group_losses_total",
+            COUNTER,
+            "Sessions evicted while in use, task results evicted, or hits of rate limits refused for lack of space, in "
+            "the life of the cluster.",
+            ("group",),
+        ),
+    ),
     "Jobs": (
         Metric("queue_waiting_jobs", GAUGE, "Jobs that are ready, and wait for a worker.", ("queue",)),
         Metric("queue_delayed_jobs", GAUGE, "Jobs that wait for the end of a delay, or for a retry.", ("queue",)),

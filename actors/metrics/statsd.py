@@ -18,7 +18,7 @@ from statsd import StatsClient
 from quorate.actors.lists import ALL
 from quorate.actors.log import logger
 
-from .catalogue import COUNTER, NODE, PREFIX
+from .catalogue import COUNTER, GAUGE, NODE, PREFIX
 from .pacing import paced
 from .registry import Histogram, Reading, Registry
 from .selection import selected
@@ -26,7 +26,8 @@ from .selection import selected
 EVERY_S = 10.0  # statsd's flush interval
 LAST_S = 1.0  # timeout for the final send
 PACKET_BYTES = 1432  # fits into one Ethernet frame
-_TRANSIENT_LABELS = frozenset({"follower", "code", "queue", "schedule"})  # of gauges whose series come and go
+_TRANSIENT_LABELS = frozenset({"follower", "code", "queue", "schedule", "group"})  # of gauges that come and go
+_REPLICATED = frozenset({"group_evictions_total", "group_losses_total"})  # counters that outlive the process
 _NOT_IN_NAMES = re.compile("[^A-Za-z0-9_-]+")  # statsd would treat these characters as syntax, or drop them
 _NOT_IN_TAGS = re.compile("[^A-Za-z0-9_.-]+")
 
@@ -47,7 +48,7 @@ class StatsdSink:
         self._address = (host, port)
         self._tags = tags
         self._names = names
-        self._sent: dict[str, float] = {}  # counters, as last sent
+        self._sent: dict[tuple[str, ...], float] = {}  # counters by name and labels, as last sent
         self._transient: dict[tuple[str, str, tuple[str, ...]], Reading] = {}  # gauges that come and go, as last sent
         self._sending: gevent.Greenlet[[], None] | None = None
 
@@ -71,13 +72,13 @@ class StatsdSink:
         with closing(_client_of(*self._address)) as client, client.pipeline() as packets:
             for reading in paced(self._readings()):
                 labels, tags = self._labels(reading)
-                for name, value in self._stats(reading, labels + tags):
+                for name, value in self._stats(reading):
                     if name in self._names:
                         # The public methods do not support tags.
                         packets._send_stat(f"{PREFIX.strip('_')}.{name}{labels}", f"{value}{tags}", 1)
 
     def _readings(self) -> list[Reading]:
-        """Return the current readings, and a final 0 for each gauge of a former follower, release, queue or schedule.
+        """Return the current readings, and a final 0 for each gauge that is gone, such as a former follower's.
 
         The protocol cannot delete a gauge, and by default statsd repeats the last value: stuck or lagging forever.
         """
@@ -86,7 +87,7 @@ class StatsdSink:
         self._transient = {
             (each.metric.name, each.node, each.labels): each
             for each in readings
-            if _TRANSIENT_LABELS.intersection(each.metric.labels)
+            if each.metric.kind == GAUGE and _TRANSIENT_LABELS.intersection(each.metric.labels)
         }
         return readings + [each._replace(value=0) for key, each in former.items() if key not in self._transient]
 
@@ -102,18 +103,21 @@ class StatsdSink:
                 was_found = False
             gevent.sleep(EVERY_S)
 
-    def _stats(self, reading: Reading, labels: str) -> Iterator[tuple[str, str]]:
+    def _stats(self, reading: Reading) -> Iterator[tuple[str, str]]:
         """Yield (name, value with type), in statsd format."""
-        metric, _, value, _ = reading
+        metric, node, value, values = reading
         name = metric.name
+        labels = (node, *values)
         if isinstance(value, Histogram):
-            count = self._increase(f"{name}_count{labels}", sum(value.counts))
-            total = self._increase(f"{name}_sum{labels}", value.sum)
+            count = self._increase((f"{name}_count", *labels), sum(value.counts))
+            total = self._increase((f"{name}_sum", *labels), value.sum)
             if count:
                 yield f"{name}_count", f"{count:.15g}|c"
                 yield f"{name}_mean", f"{total / count:.6g}|g"
         elif metric.kind == COUNTER and metric.unit != "seconds":  # some daemons truncate counters to integers
-            increase = self._increase(f"{name}{labels}", value)
+            if name in _REPLICATED:
+                self._sent.setdefault((name, *labels), value)  # or each restart would send the old counts again
+            increase = self._increase((name, *labels), value)
             if increase:
                 yield name, f"{increase:.15g}|c"
         else:
@@ -128,7 +132,7 @@ class StatsdSink:
         tags = ",".join(f"{label}:{_NOT_IN_TAGS.sub('_', value)}" for label, value in given)
         return "", f"|#{tags}" if tags else ""
 
-    def _increase(self, key: str, value: float) -> float:
+    def _increase(self, key: tuple[str, ...], value: float) -> float:
         """Return a counter's increase since the last send, allowing for a reset when the node restarts."""
         last = self._sent.get(key, 0.0)
         self._sent[key] = value

@@ -11,9 +11,9 @@ from prometheus_client.core import Metric as Family
 
 from quorate.actors.client.deadline import Deadline
 from quorate.actors.metrics.catalogue import METRICS
-from quorate.actors.metrics.jobs import job_samples
 from quorate.actors.metrics.prometheus import families
 from quorate.actors.metrics.registry import Reading
+from quorate.actors.metrics.replicated import replicated_samples
 from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
 from quorate.raft.errors import QuorateError
@@ -46,14 +46,14 @@ class _Collector:
 
 
 def _readings(process: Process) -> Iterator[Reading]:
-    """Yield all metrics in the owner, and those of queues and schedules in the host's other processes."""
+    """Yield all metrics in the owner, and the replicated ones in the host's other processes."""
     if process.owner is not None:
         assert process.owner.runtime.metrics is not None
         yield from process.owner.runtime.metrics.registry.read()
     elif not process.settings.is_guest:
         with suppress(QuorateError):  # the member has been closed meanwhile
             (answer,) = run(process.core.status(Deadline(ASK_S), all_members=False))
-            for name, value, labels in job_samples(answer.node or {}):
+            for name, value, labels in replicated_samples(answer.node or {}):
                 yield Reading(METRICS[name], process.settings.name, value, labels)
 
 

@@ -34,6 +34,7 @@ from .errors import InvalidSecretSetting
 from .event_history import STARTED
 from .event_log import EventLog
 from .forwarding import Forwarding
+from .group_status import LossWatch
 from .keys import MemberKeys
 from .member import MemberRuntime
 from .member_addresses import MemberAddresses, address_book
@@ -190,6 +191,7 @@ def _build(
     node.signals.periodic.add(addresses.look)
     node.signals.periodic.add(DiskWatch(settings.data_dir, site.disk).look)
     node.signals.periodic.add(QuotaWatch(lambda: node.sizes, ports.loop.now_s).look)
+    LossWatch(node, ports.loop.now_s).begin()
 
     forwarding = Forwarding(site.network, peers, clients, site.client_addresses, node)
     resources.callback(forwarding.close)

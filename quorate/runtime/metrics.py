@@ -1,12 +1,12 @@
-"""A member's metrics, in addition to the node's: clients, network, readiness, the bucket and jobs."""
+"""A member's metrics, in addition to the node's: clients, network, readiness, the bucket, jobs and evictions."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.actors.metrics.jobs import job_samples
 from quorate.actors.metrics.pacing import paced
 from quorate.actors.metrics.registry import Sample, from_zero
+from quorate.actors.metrics.replicated import replicated_samples
 from quorate.actors.metrics.requests import RequestTimes
 from quorate.raft import errors
 from quorate.transport_zmq import statistics as counters
@@ -68,4 +68,4 @@ class RuntimeMetrics:
             yield Sample("bucket_unsaved_seconds", bucket["unsaved_s"])
             if bucket["backup_age_s"] is not None:
                 yield Sample("bucket_backup_age_seconds", bucket["backup_age_s"])
-        yield from paced(job_samples(self._state.jobs()))
+        yield from paced(replicated_samples(self._state.replicated()))

@@ -8,7 +8,7 @@ from quorate.raft.machines.kv import KeyValue
 
 MAX_QUEUES = 1000
 MAX_NAME = 200
-OTHERS = "/others"  # no queue's name has a slash
+OTHERS = "/others"  # no queue's or group's name has a slash
 _END_MS = 10**14
 
 

@@ -17,10 +17,12 @@ from quorate.transport_zmq.errors import UPGRADE_FIRST
 from quorate.transport_zmq.sockets.network import Network
 
 from .advice import LEVEL_TOO_LOW, MACHINE_HOLDS_LEVEL, REMOVED, on_refusal
+from .group_status import groups_in
 from .member_addresses import MemberAddresses
 from .membership import Membership
 from .options import AUTO
 from .ports import Peers
+from .queue_status import queues_in
 from .settings import Settings
 
 VERSION = importlib.metadata.version("quorate-raft")
@@ -53,8 +55,8 @@ class State:
         self._addresses = addresses
         self._membership = membership
         self._began_s = time.monotonic()
-        self._jobs: dict[str, list[dict[str, Any]]] = {}
-        self._jobs_index = -1  # the applied index that `_jobs` describes
+        self._replicated: dict[str, list[dict[str, Any]]] = {}
+        self._replicated_index = -1  # the applied index that `_replicated` describes
 
     @property
     def is_alive(self) -> bool:
@@ -130,7 +132,7 @@ class State:
             "disk_bytes": _bytes_in(self._settings.data_dir),
             "refused_by": None if refused is None else refused.by,
             "sessions": self.sessions(),
-            **self.jobs(),
+            **self.replicated(),
             "bucket": self.bucket(),
             "sync": self._settings.sync.text,
             "encrypted": self.security is not None,
@@ -165,20 +167,23 @@ class State:
         connected = self._transport.connected
         return {id: connected[id] for id in connected if id in members or not members}  # a joining node has none yet
 
-    def jobs(self) -> dict[str, Any]:
-        """Return the fields of the status that describe queues and schedules, and how current they are."""
-        from .queue_status import queues_in
+    def replicated(self) -> dict[str, Any]:
+        """Return the fields of the status that describe queues, schedules and groups, and how current they are."""
         from .schedules import schedules_in
 
         index = self._actor.applied_index
-        if index != self._jobs_index:
+        if index != self._replicated_index:
             store = self._actor.store
             if isinstance(store, KeyValue) and index:
-                self._jobs = {"queues": queues_in(store), "schedules": schedules_in(store)}
+                self._replicated = {
+                    "queues": queues_in(store),
+                    "schedules": schedules_in(store),
+                    "groups": groups_in(store),
+                }
             else:
-                self._jobs = {"queues": [], "schedules": []}
-            self._jobs_index = index
-        return {**self._jobs, "staleness_ms": self._actor.staleness_ms()}
+                self._replicated = {"queues": [], "schedules": [], "groups": []}
+            self._replicated_index = index
+        return {**self._replicated, "staleness_ms": self._actor.staleness_ms()}
 
     def _snapshot_failure(self) -> str | None:
         failure = self._actor.snapshot_failure

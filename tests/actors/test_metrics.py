@@ -406,6 +406,20 @@ def test_statsd_gauge_of_a_former_release_ends_at_zero(daemon):
 
 
 @pytest.mark.system
+def test_statsd_gets_only_the_losses_since_the_member_started(daemon):
+    registry = Registry()
+    sink = StatsdSink(registry, *daemon.getsockname())
+
+    def send(**losses):
+        registry.add("n1", Fixed(*(Sample("group_losses_total", n, (group,)) for group, n in losses.items())))
+        return received(daemon, sink)
+
+    assert send(ä=70, ö=5) == []
+    assert send() == [], "the member is cut off"
+    assert send(ä=72, ö=5) == ["quorate.group_losses_total.n1._:2|c"]
+
+
+@pytest.mark.system
 def test_statsd_gets_only_the_chosen_metrics(daemon):
     times = Histogram("raft_commit_duration_seconds")
     times.observe(1.0)

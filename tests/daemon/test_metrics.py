@@ -9,6 +9,7 @@ from quorate.transport_zmq import statistics as counters
 from quorate.transport_zmq.refusal import REASONS
 from quorate.transport_zmq.statistics import MAX_ERRORS, OTHER, Statistics
 from tests.support.daemon_cluster import trio
+from tests.support.evictions import BUDGET_BYTES, lose_results
 from tests.support.metrics import scrape
 from tests.support.troubled_jobs import store_troubled_jobs
 from tests.support.waiting import until
@@ -28,6 +29,7 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     client = closing(Client([member.client_address for member in members], discover=False))
     client.put("k", "v", timeout=T)
     store_troubled_jobs(client, "mail")
+    lose_results(client, 3)
     leader = next(member for member in members if member.status["role"] == "leader")
     follower = next(member for member in members if member is not leader)
 
@@ -48,6 +50,8 @@ def test_cluster_exports_every_metric_in_the_catalogue(tmp_path, closing):
     assert found["client_requests_failed_total", "NoSpace"] == 0
     assert found["client_request_duration_seconds_count", "write"] >= 2, "the session and the put"
     assert found["queue_dead_jobs", "mail"] == 1
+    assert found["group_evictions_total", "tasks"] == found["group_losses_total", "tasks"] == 3
+    assert 12_000 < found["group_size_bytes", "tasks"] < found["group_budget_bytes", "tasks"] == BUDGET_BYTES
     assert found["server_ready",] == 1
     assert found["client_sessions",] == 1
     assert found["client_connections",] == 1

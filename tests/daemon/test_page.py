@@ -11,6 +11,7 @@ from tests.browser.browsers import browser, prefer, resize
 from tests.bucket.conftest import bucket, s3_server
 from tests.support.daemon_cluster import hand_over, trio
 from tests.support.daemons import Daemon, bootstrapper, free_ports, leader_of
+from tests.support.evictions import lose_results
 from tests.support.metrics import scrape
 from tests.support.rollout import Rollout
 from tests.support.shell import Shell
@@ -321,16 +322,18 @@ def test_diverged_replicas_turn_the_page_red(tmp_path, closing, pages):
         assert page.elements("#verdict.grave")
 
 
-def test_page_shows_troubled_queues_and_schedules_first_with_their_names_as_text(tmp_path, browser, pages, closing):
+def test_page_shows_troubled_jobs_and_groups_first_with_their_names_as_text(tmp_path, browser, pages, closing):
     daemon = closing(bootstrapper(tmp_path)).start()
     until(lambda: daemon.is_ready)
     client = closing(Client([daemon.client_address]))
     page = pages(daemon)
     page.until("#verdict", "leads")
-    assert not page.elements(".jobs:not([hidden]), #bucket-card:not([hidden])")
+    assert not page.elements(".store:not([hidden]), #bucket-card:not([hidden])")
 
     name = "z<img src=x>" + 150 * "z"
     store_troubled_jobs(client, name)
+    lose_results(client, 3)
+    client.put(f"quorate/evictable/{name}/page", "", timeout=T)
     for number in range(14):
         Queue(client, f"q{number}", int).put(number, timeout=T)
 
@@ -338,9 +341,11 @@ def test_page_shows_troubled_queues_and_schedules_first_with_their_names_as_text
     for table, cells in (
         ("queues", [name, "1", "0", "0", "1", "60 min"]),
         ("schedules", [name, "every 60 s", "failing", "60 min late"]),
+        ("groups", ["tasks", "13.1 KiB", "16.0 KiB, shared", "3", "task results evicted: 3"]),
     ):
         assert page.run(f"return Array.from({table}.tBodies[0].rows[0].cells, (cell) => cell.textContent)") == cells
-    assert len(page.elements(".jobs:not([hidden]) tbody tr")) == 12 + 1
+    assert len(page.elements(".store:not([hidden]) tbody tr")) == 12 + 1 + 2
+    assert page.text("#groups tbody tr:last-child th") == name
     resize(browser, *PHONE)
     assert page.run("return document.documentElement.scrollWidth") <= PHONE[0]
     assert refusals(browser) == []

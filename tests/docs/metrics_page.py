@@ -50,6 +50,21 @@ example, this finds a daily schedule that has not succeeded for 25 hours:
   `/others`.
 - Anyone who reaches the HTTP port sees the names of queues and schedules, but no job's value or error.
 
+## Evictions
+
+The [metrics of evictable keys](#evictable-keys) have a series for each [group](clients.md#evictable-keys), such as
+`cache`, `sessions`, `tasks` or `limits`. `quorate status` and the live page show the same figures.
+
+Evictions are normal for a cache. *Losses* are what your users notice: sessions evicted while in use, task results
+evicted, and hits of rate limits refused for lack of space. They raise an [alert](runbook.md#eviction-losses), and each
+member logs a warning, at most every ten minutes for each group.
+
+- As with queues, every replica and worker process reports them for the whole cluster, unless it is out of date.
+- The counters survive restarts. Statsd gets only what they gain while a member runs.
+- Keys without a group, groups with unprintable or very long names, and those that are too many to list are added up
+  as `/others`.
+- Anyone who reaches the HTTP port sees the names of groups, but not their keys.
+
 ## Statsd
 
 `quorate serve --statsd HOST:PORT` sends the metrics by UDP, every ten seconds and at shutdown. Each statsd name
@@ -60,8 +75,9 @@ CloudWatch agent.
 Counters are sent as increments, and only when they change; counters that measure seconds are sent as gauges. For a
 histogram, statsd gets the number of new observations, `…_count`, and their mean, `…_mean`.
 
-A member stops sending the metrics of a peer that was removed; the gauges of a former follower, release, queue or
-schedule end with a 0. The statsd daemon repeats a gauge's last value forever unless you set its `deleteGauges`.
+A member stops sending the metrics of a peer that was removed; the gauges of a former follower, release, queue,
+schedule or group end with a 0. The statsd daemon repeats a gauge's last value forever unless you set its
+`deleteGauges`.
 
 If you pay per metric, select the ones you need: `--statsd-metrics 'server_has_leader,disk_*'`.
 
@@ -76,7 +92,7 @@ with LocalCluster(3, metrics=metrics) as cluster:
     print(metrics.text())  # for Prometheus
 ```
 
-A local cluster has no client, network or job metrics, and has disk metrics only if it uses a data directory.
+A local cluster has no client, network, job or eviction metrics, and has disk metrics only if it uses a data directory.
 
 ## All metrics
 

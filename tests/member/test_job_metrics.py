@@ -100,7 +100,7 @@ def test_member_that_is_cut_off_reports_no_jobs(start, registry, monkeypatch):
     first, second = start(2, registry=registry)
     store_troubled_jobs(first, "mail")
     assert scrape(registry, "schedule")["mail"]["lateness_seconds"] >= 3600
-    monkeypatch.setattr("quorate.actors.metrics.jobs.MAX_STALENESS_MS", 300)
+    monkeypatch.setattr("quorate.actors.metrics.replicated.MAX_STALENESS_MS", 300)
 
     second.close()
 
@@ -109,10 +109,11 @@ def test_member_that_is_cut_off_reports_no_jobs(start, registry, monkeypatch):
 
 
 @pytest.mark.parametrize("is_preloaded", [True, False], ids=["forked after the start", "started on its own"])
-def test_worker_reports_jobs_whether_or_not_it_runs_the_member(tmp_path, is_preloaded):
+def test_worker_reports_jobs_and_losses_whether_or_not_it_runs_the_member(tmp_path, is_preloaded):
     program = f"""
 import os, signal, time, warnings
 from prometheus_client import CollectorRegistry
+from tests.support.evictions import lose_results
 from tests.support.troubled_jobs import store_troubled_jobs
 
 warnings.simplefilter("ignore", DeprecationWarning)  # about forking with threads
@@ -123,7 +124,7 @@ def values(name):
     return [int(each.value) for family in registry.collect() for each in family.samples if each.name.endswith(name)]
 
 def report():
-    print(values("dead_jobs"), values("schedule_failing"), values("server_is_leader"), flush=True)
+    print(*map(values, ("dead_jobs", "schedule_failing", "losses_total", "server_is_leader")), flush=True)
 
 owner = os.getpid()
 stored, has_stored = os.pipe()
@@ -135,6 +136,7 @@ if os.fork():
     if not {is_preloaded}:
         member.start()
     store_troubled_jobs(member, "mail")
+    lose_results(member, 3)
     os.write(has_stored, b".")
     os.read(scraped, 1)
 else:
@@ -156,4 +158,4 @@ else:
 member.close()
 assert list(registry.collect()) == []
 """
-    assert run_host(tmp_path, program) == "[1] [1] []\n[1] [1] [1]\n"
+    assert run_host(tmp_path, program) == "[1] [1] [3] []\n[1] [1] [3] [1]\n"

@@ -56,6 +56,10 @@ def rate(metric, by="node"):
     return f"sum by ({by}) (rate({metric}[$__rate_interval]))"
 
 
+def replicated_rate(metric):
+    return f"max by (group) (rate({metric}[$__rate_interval]))"
+
+
 def quantile(share, metric, by=""):
     return f"histogram_quantile({share}, sum by (le{by}) (rate({metric}_bucket{{}}[$__rate_interval])))"
 
@@ -77,6 +81,9 @@ DESCRIPTIONS = {
     "Commit rate": "Entries committed per second.",
     "Member roles": "Whether each member is the leader, is a follower, or knows of no leader.",
     "Apply backlog": "Entries that are committed but not yet applied to the state machine.",
+    "Size by group": "All groups share the budget, except that `limits` has as much for itself.",
+    "Evictions": "Keys evicted per second. This is normal for a cache.",
+    "Losses": "Sessions evicted while in use, task results evicted, and hits refused for lack of space, per second.",
     "WAL fsync rate": "Log syncs per second.",
     "Session usage": "Client sessions as a share of the session limit.",
     "CPU usage (cores)": "CPU seconds used per second. Near 1, the member is CPU-bound.",
@@ -146,6 +153,15 @@ ROWS = {
         ),
         Panel("Keys", "none", {"{{node}}": "store_keys{}"}, width=6),
         Panel("Leases", "none", {"{{node}}": "store_leases{}"}, width=6),
+    ),
+    "Evictable keys": (
+        Panel(
+            "Size by group",
+            "bytes",
+            {"{{group}}": "max by (group) (group_size_bytes{all})", "budget": "max(group_budget_bytes{all})"},
+        ),
+        Panel("Evictions", "ops", {"{{group}}": replicated_rate("group_evictions_total{all}")}),
+        Panel("Losses", "ops", {"{{group}}": replicated_rate("group_losses_total{all}")}),
     ),
     "Storage": (
         Panel(

@@ -198,6 +198,23 @@ tests:
           - { labels: 'ALERTS{alertname="QuorateChangesUnsaved", alertstate="firing", job="quorate", severity="warning"}', value: 1 }
       - { expr: ALERTS, eval_time: 22m, exp_samples: [] }
 
+  - name: new losses, once for all replicas; not old ones, after a restart or a restore, and not mere evictions
+    interval: 1m
+    input_series:
+      - { series: 'quorate_group_losses_total{job="quorate", instance="a", node="n1", group="sessions"}', values: "7x4 8x20" }
+      - { series: 'quorate_group_losses_total{job="quorate", instance="b", node="n2", group="sessions"}', values: "7x4 8x20" }
+      - { series: 'quorate_group_losses_total{job="quorate", instance="a", node="n1", group="limits"}', values: "9 stale _ 9x22" }
+      - { series: 'quorate_group_losses_total{job="quorate", instance="c", node="n3", group="limits"}', values: "_x3 9x22" }
+      - { series: 'quorate_group_losses_total{job="quorate", instance="a", node="n1", group="tasks"}', values: "9x2 5x22" }
+      - { series: 'quorate_group_evictions_total{job="quorate", instance="a", node="n1", group="cache"}', values: "0+99x25" }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 4m, exp_samples: [] }
+      - expr: ALERTS
+        eval_time: 5m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="QuorateEvictionLosses", alertstate="firing", job="quorate", group="sessions", severity="warning"}', value: 1 }
+      - { expr: ALERTS, eval_time: 20m, exp_samples: [] }
+
   - name: dead letters, once for all replicas
     interval: 1m
     input_series:

@@ -92,10 +92,11 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
     def end(*alerts):
         until(lambda: not prometheus.firing().keys() & {*alerts}, f"do they end: {alerts}")
 
+    losses = ("QuorateEvictionLosses", None)
     full = (("QuorateStoreNearlyFull", None), ("QuorateStoreFull", None))
     jobs = [(f"Quorate{name}", None) for name in ("DeadLetters", "QueueStalled", "ScheduleLate", "ScheduleFailing")]
-    with cluster.troubled_jobs(), cluster.full_store():
-        fire(*full, *jobs)
+    with cluster.troubled_jobs(), cluster.full_store(), cluster.losing_results():
+        fire(losses, *full, *jobs)
     end(*full, *jobs)
 
     flaps = ("QuorateLeadershipFlaps", None)
@@ -119,7 +120,7 @@ def test_each_alert_fires_on_its_fault_and_resolves(watched):
         fire(*at_risk)
         with cluster.frozen("n1"):
             fire(no_leader)
-    end(flaps, no_leader, *at_risk)
+    end(losses, flaps, no_leader, *at_risk)
     tested = {DIVERGED, HEALED, STALLED, UNSAVED, *MACHINE_FULL, *(name for name, _ in seen)}
     assert tested == {rule["name"] for rule in prometheus.rules()}
 

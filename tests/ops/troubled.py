@@ -13,6 +13,7 @@ from quorate.raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
 from tests.faults.disks import Disk, build
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
+from tests.support.evictions import lose_results
 from tests.support.ports import UnknownPeer
 from tests.support.troubled_jobs import store_troubled_jobs
 from tests.support.waiting import T, until
@@ -46,6 +47,7 @@ class TroubledCluster:
             member.start()
         until(lambda: all(member.is_ready for member in self.members), "are all members ready")
         self._client = Client(",".join(member.client_address for member in self.members))
+        self._client.put("quorate/evictable/tasks/0", "", timeout=T)
         self._writer = gevent.spawn(self._write)
 
     def close(self):
@@ -96,6 +98,17 @@ class TroubledCluster:
             yield
         finally:
             self._client.cluster.set_quota(usage.quota, T)
+
+    def losing_results(self):
+        """The store keeps evicting the results of tasks, in a `with` statement."""
+
+        def lose():
+            while True:
+                with suppress(Unavailable, OutcomeUnknown):
+                    lose_results(self._client, 1)
+                gevent.sleep(PAUSE_S)
+
+        return _meanwhile(lose)
 
     @contextmanager
     def troubled_jobs(self):

@@ -51,7 +51,8 @@ def show(client: Client, timeout: float, as_json: bool) -> None:
     """Show the store's size, its quota, and its numbers of keys and leases.
 
     The size includes a fixed overhead for each key and each lease. It leaves out evictable keys: if there are any, they
-    are shown with their own budget. --json always has those figures. A typed machine gets a line of its own.
+    are shown with their own budget, and by group in `quorate status`. --json always has the totals. A typed machine
+    gets a line of its own.
     """
     usage = client.usage(timeout)
     machine = _machine_usage(client, timeout)

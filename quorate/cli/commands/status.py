@@ -54,9 +54,9 @@ def command(client: Client, timeout: float, as_json: bool, watch: bool, cluster:
       contact  time since the node was last known to be up to date
       disk     size of its data directory
 
-    Below the table are the state's size and quota, the cost of a snapshot, a typed machine's release in force and any
-    rollout, the age of the bucket's newest backup, schedules, and problems, including those of members that were not
-    asked, as far as the leader knows them.
+    Below the table are the state's size and quota, the cost of a snapshot, the groups of evictable keys, a typed
+    machine's release in force and any rollout, the age of the bucket's newest backup, schedules, and problems,
+    including those of members that were not asked, as far as the leader knows them.
     --watch with --json prints one object per second, one per line.
 
     \b
@@ -152,6 +152,7 @@ def _report(found: list[EndpointStatus], cluster: bool) -> Group:
     newest = max(nodes, key=lambda node: (bool(node.get("schedules")), node.get("applied_index", 0)), default={})
     lines = [
         *map(Text, _sizes((leading or newest).get("sizes", {}))),
+        *map(Text, map(one_line, _groups(nodes))),
         *map(Text, map(one_line, _rollout(nodes, leading))),
         *map(Text, map(one_line, _bucket(nodes, leading))),
         *map(_schedule, newest.get("schedules", ())),
@@ -171,6 +172,16 @@ def _sizes(sizes: dict[str, Any]) -> Iterator[str]:
         yield f"last snapshot: {format_size(last['bytes'])}{cost if last['duration_ms'] else ''}"
     for warning in quota_warnings(sizes):
         yield warning.text
+
+
+def _groups(nodes: list[dict[str, Any]]) -> Iterator[str]:
+    """Yield a line for each group of evictable keys."""
+    newest = max(nodes, key=lambda node: (bool(node.get("groups")), node.get("applied_index", 0)), default={})
+    for group in newest.get("groups", ()):
+        budget = f"{'the shared' if group['shares_budget'] else 'its own'} {format_size(group['budget'])}"
+        losses = f", {group['loss_kind']}: {group['losses']:,}" if group["losses"] else ""
+        usage = f"{format_size(group['bytes'])} of {budget}"
+        yield f"group {group['name']}: {usage}, evictions: {group['evictions']:,}{losses}"
 
 
 def _rollout(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Iterator[str]:

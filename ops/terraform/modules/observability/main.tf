@@ -79,6 +79,16 @@ locals {
       minutes   = 2
       silence   = "notBreaching"
     }
+    eviction-losses = {
+      text      = "Sessions in use or task results were evicted, or hits of rate limits refused for lack of space. ${local.runbook}#eviction-losses."
+      metric    = "group_losses_total"
+      statistic = "Sum"
+      fires     = "GreaterThanThreshold"
+      threshold = 0
+      minutes   = 1
+      period_s  = 900
+      silence   = "notBreaching"
+    }
     dead-letters = {
       text      = "A queue has jobs that will not run until you requeue them. ${local.runbook}#dead-letters."
       metric    = "queue_dead_jobs"

@@ -4,9 +4,9 @@ import { assemble } from "./cluster.js";
 import { byId, element, link, printable, say } from "./dom.js";
 import { drawBars } from "./bars.js";
 import { drawBucket } from "./bucket.js";
-import { drawJobs } from "./jobs.js";
 import { drawRelease } from "./release.js";
 import { drawRing } from "./ring.js";
+import { drawStore } from "./store.js";
 import { fillTable } from "./table.js";
 import { Rate } from "./rate.js";
 import { BUSY, ENDED, LIVE, SILENT, Source } from "./source.js";
@@ -77,7 +77,7 @@ function drawAll(cluster, now) {
   rate.draw(Date.now());
   drawBars(cluster);
   fillTable(cluster);
-  drawJobs(sources);
+  drawStore(sources);
   ticker.draw(sources);
   footer();
 }

@@ -101,6 +101,18 @@ groups:
           description: The store uses {{ $value | humanizePercentage }} of its quota. New keys, leases and locks that do not fit are refused.
           runbook_url: docs/runbook.md#store-full
 
+      - alert: QuorateEvictionLosses
+        # Not increase(): every replica reports the same count, which outlives its pod, and a restore may lower it.
+        expr: >-
+          max by (job, group) (quorate_group_losses_total)
+          - min by (job, group) (min_over_time(quorate_group_losses_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The eviction budget of {{ $labels.job }} is too small for the group {{ $labels.group }}"
+          description: "In 15 minutes, {{ $value }} session(s) in use or task result(s) were evicted, or hit(s) refused."
+          runbook_url: docs/runbook.md#eviction-losses
+
       - alert: QuorateMachineNearlyFull
         expr: max by (job) (quorate_machine_quota_usage_ratio) > 0.8
         for: 10m

@@ -1,20 +1,21 @@
-// The queues and the schedules, with those that need attention first.
+// The store's queues, schedules and groups of evictable keys, with those that need attention first.
 
 import { byId, element, say } from "./dom.js";
-import { ago, duration, number } from "./words.js";
+import { ago, duration, number, size } from "./words.js";
 
 const MAX_ROWS = 12;
 const LATE_MS = 5_000; // a tick takes a moment to be claimed
 
-/** Fills the two cards, and hides one that has nothing to show. */
-export function drawJobs(sources) {
+/** Fills the cards, and hides one that has nothing to show. */
+export function drawStore(sources) {
   const source = freshest(sources);
-  const { queues = [], schedules = [], wall_ms: wallMs } = source?.status ?? {};
+  const { queues = [], schedules = [], groups = [], wall_ms: wallMs } = source?.status ?? {};
   // By the member's clock, since the browser's may be off. Ages stop growing when the member falls silent.
   const now = wallMs ? wallMs + (source.live ? performance.now() - source.heardAt : 0) : Date.now();
   const isLate = ({ next }) => now - Date.parse(next) > LATE_MS;
   fill("queues", [...queues].sort((a, b) => b.dead - a.dead || b.ready - a.ready || b.running - a.running), (queue) => queueCells(queue, now));
   fill("schedules", [...schedules].sort((a, b) => b.failed - a.failed || isLate(b) - isLate(a)), (schedule) => scheduleCells(schedule, now));
+  fill("groups", [...groups].sort((a, b) => b.losses - a.losses || b.bytes - a.bytes), groupCells);
 }
 
 /** Returns the source with the latest state. A witness has none. */
@@ -48,6 +49,11 @@ function tickCell(lateMs, running) {
   if (lateMs > LATE_MS) return cell(running ? `running, due ${ago(lateMs)}` : `${duration(lateMs)} late`, "care");
   if (running) return cell("running");
   return cell(lateMs < 0 ? `in ${duration(-lateMs)}` : "due");
+}
+
+function groupCells({ bytes, budget, shares_budget: isShared, evictions, losses, loss_kind: kind }) {
+  const lost = losses ? cell(`${kind}: ${number(losses)}`, "care") : cell("–");
+  return [cell(size(bytes)), cell(isShared ? `${size(budget)}, shared` : size(budget)), cell(number(evictions)), lost];
 }
 
 function cell(text, weight = null) {
