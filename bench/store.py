@@ -19,7 +19,6 @@ from statistics import median
 from threading import Barrier
 
 import click
-import gevent
 from limits import parse
 from limits.aio.strategies import MovingWindowRateLimiter
 
@@ -34,6 +33,7 @@ from quorate.raft.machines import kv_quota, kv_transactions
 from quorate.raft.machines.kv_commands import EVICTABLE_ROOT, LIMITS_ROOT, PUT_WITH_TTL
 
 from .peers.system import home
+from .peers.typed.stalls import StallMeter
 
 DAY_S = 86_400
 LIMITED_KEYS = 10_000
@@ -42,7 +42,6 @@ USUAL_KEYS = 80_000  # about what the default budget holds
 IN_FLIGHT = 200
 PAGE_BYTES = 100_000
 ROUNDS, CALLS = 60, 200
-TICK_S = 0.005
 MAX_GROWTH = 1.2
 MAX_STALL_MS = 150
 TIMEOUT_S = 600
@@ -204,8 +203,7 @@ def _fill(peers: str, folder: Path, keys: int, together: Barrier, name: str) -> 
 def _expire(peers: str, folder: Path, keys: int, together: Barrier, name: str) -> tuple[float, ...]:
     real_ms = SystemWall.wall_ms
     SystemWall.wall_ms = lambda self: real_ms(self) + 2000 * DAY_S  # type: ignore[method-assign]
-    stalls_s: list[float] = []
-    background.call(partial(gevent.spawn, _tick, stalls_s), TIMEOUT_S)
+    meter = background.call(partial(StallMeter, samples_stacks=False), TIMEOUT_S)
     began_s = time.monotonic()
     with _member(peers, folder, name) as member:
         ready_s = time.monotonic() - began_s
@@ -213,17 +211,9 @@ def _expire(peers: str, folder: Path, keys: int, together: Barrier, name: str) -
             if member.get(b"key/%d" % (keys - 1), TIMEOUT_S) is not None:
                 raise click.ClickException("a read has returned an expired key")
             time.sleep(0.1)
-        figures = 1000 * max(stalls_s), ready_s, time.monotonic() - began_s
+        figures = 1000 * background.call(meter.take, TIMEOUT_S).cpu_s, ready_s, time.monotonic() - began_s
         together.wait()
     return figures
-
-
-def _tick(stalls_s: list[float]) -> None:
-    """Record the CPU time of the process between two ticks on the member's loop."""
-    while True:
-        began_s = time.process_time()
-        gevent.sleep(TICK_S)
-        stalls_s.append(time.process_time() - began_s)
 
 
 if __name__ == "__main__":

@@ -700,15 +700,14 @@ class KeyValue:
 
         Until the store counts revisions, the format is that of the earliest releases.
         """
-        view = View(self._order, self._values, self._views)
+        view = View(self._order, self._values, self._leases.of, self._views)
         if not self.revision:
             return encode_pairs(view.pairs())
         quota_bytes = self._quota_bytes if self._level >= COUNTING_LEVEL else None
         evictable, eviction = self._evictable, None
         if evictable is not None:
             eviction = evictable.budget_bytes, evictable.evictions, self._leases.clock and evictable.records()
-        items = view.items(self._leases.of.copy())
-        return kv_snapshot.encode(self._leases, self._history, len(self._values), items, quota_bytes, eviction)
+        return kv_snapshot.encode(self._leases, self._history, len(self._values), view.items(), quota_bytes, eviction)
 
     def restore(self, chunks: "Iterable[bytes]") -> None:
         """Replace the contents with a snapshot, which may be split into chunks anywhere.

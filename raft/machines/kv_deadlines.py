@@ -15,8 +15,7 @@ from .kv_sorted import SortedSet
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    # See the attributes of `TimedLeases`.
-    Clock = tuple[int, int, int, int, int, int]
+    from .kv_leases import Clock
 
 _TAKEN = b"/" + TAKEN
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 SIZE_CLASSES = (256, 2048, 16384)  # the largest value in each class of a cache but the last
 UNUSED_SHARE = 4  # unused sessions keep a quarter of their group, or a new one would be gone before its first use
 USES_PER_BUDGET = 8  # a use is reported again once others have added up to an eighth of the budget
-MAX_GROUPS = 64  # with counters of their own
+MAX_GROUPS = 64  # with counters of their own, and as many again for those that can have losses
 
 _OVERHEAD_BYTES = KEY_OVERHEAD_BYTES + LEASE_OVERHEAD_BYTES  # each key is charged for a lease, since most have one
 _LIMITS = LIMITS_ROOT[len(EVICTABLE_ROOT) :]
@@ -47,7 +47,7 @@ class _Group:
     __slots__ = ("in_use_bytes", "kind", "lanes", "size_bytes")
 
     def __init__(self, name: bytes) -> None:
-        self.kind = name[:-1].split(b":")[0]
+        self.kind = _kind_of(name)
         self.size_bytes = 0
         self.in_use_bytes = 0
         self.lanes: dict[int, SortedSet] = {}  # none is empty
@@ -111,15 +111,18 @@ class EvictableKeys:
 
     def usage(self, budget_bytes: int) -> "list[tuple[bytes, int, int, int, int]]":
         """See `KeyValue.group_usage`."""
-        sizes = {name: self._groups[name].size_bytes for name in sorted(self._groups)}
+        largest = [name for _, name in self._by_size[:MAX_GROUPS]]  # the top of the heap, which is near enough
+        names = largest + sorted(self._counters) if len(self._groups) > MAX_GROUPS else sorted(self._groups)
+        sizes = {name: self._groups[name].size_bytes for name in names if name and name in self._groups}
+        others_bytes = self.size_bytes - sum(sizes.values())
+        if others_bytes:
+            sizes[b""] = others_bytes
         if self.limits_bytes:
             sizes[_LIMITS] = self.limits_bytes
-        listed = set(sorted(sizes, key=lambda name: -sizes[name])[:MAX_GROUPS]) | set(self._counters)
-        others_bytes = sum([sizes[name] for name in sizes if name not in listed and name != _LIMITS])
-        if others_bytes:
-            sizes[b""] = others_bytes + (sizes.get(b"", 0) if b"" in listed else 0)
-        listed |= {name for name in (b"", _LIMITS) if name in sizes}
-        rows = [(name[:-1], sizes.get(name, 0), budget_bytes) + self._counters.get(name, (0, 0)) for name in listed]
+        rows = [
+            (name[:-1], sizes.get(name, 0), budget_bytes) + self._counters.get(name, (0, 0))
+            for name in sorted(set(sizes) | set(self._counters))
+        ]
         return sorted(rows)
 
     # Writes
@@ -251,7 +254,8 @@ class EvictableKeys:
             self.evictions += 1
 
     def _tally(self, name: bytes, evictions: int, losses: int) -> None:
-        if name not in self._counters and len(self._counters) >= MAX_GROUPS and name != _LIMITS:
+        most = 2 * MAX_GROUPS if _kind_of(name) in (_SESSIONS, _TASKS) else MAX_GROUPS
+        if name not in self._counters and len(self._counters) >= most and name != _LIMITS:
             name = b""
         before = self._counters.get(name, (0, 0))
         self._counters[name] = before[0] + evictions, before[1] + losses
@@ -273,6 +277,10 @@ class EvictableKeys:
 def _charge(key: bytes, held: "bytes | None") -> int:
     """Return what a key counts for, given what the table holds for it."""
     return 0 if held is None else _OVERHEAD_BYTES + len(key) + len(held) - 8
+
+
+def _kind_of(name: bytes) -> bytes:
+    return name[:-1].split(b":")[0]
 
 
 def _group_of(key: bytes) -> bytes:

@@ -21,8 +21,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .kv_deadlines import Clock
-
+    # See the attributes of `kv_deadlines.TimedLeases`.
+    Clock = tuple[int, int, int, int, int, int]
     # A lease's id, its TTL and its remaining time in milliseconds, and some of its keys.
     Listed = tuple[int, int, int, list[bytes]]
 
@@ -116,14 +116,15 @@ class LeaseRows:
     """Every lease at one moment, with its id and sorted by that. Only their keys may have changed since."""
 
     def __init__(self, by_id: "dict[int, Lease]") -> None:
-        self._by_id = by_id.copy()
+        # Much faster than a copy of the dict. It is in order, since ids only grow, and a renewal keeps its place.
+        self._ids = list(by_id)
+        self._leases = list(by_id.values())
 
     def __len__(self) -> int:
-        return len(self._by_id)
+        return len(self._ids)
 
     def __iter__(self) -> "Iterator[tuple[int, Lease]]":
-        for id in sorted(self._by_id):
-            yield id, self._by_id[id]
+        return zip(self._ids, self._leases)
 
 
 class Leases:
@@ -210,7 +211,7 @@ class Leases:
     def detach(self, key: bytes) -> None:
         """Detach a key from its lease, if it has one."""
         id = self.of.pop(key, None)
-        if id is not None:
+        if id is not None and id in self.by_id:  # it may have just ended
             lease = self.by_id[id]
             lease.keys.discard(key)
             if lease.kind != GRANTED and not lease.keys:
@@ -224,16 +225,13 @@ class Leases:
                 self.end(id)
 
     def end(self, id: int) -> "list[bytes] | None":
-        """Remove a lease; return the keys that were attached to it, sorted, or None if the lease does not exist."""
+        """Remove a lease; return its keys, sorted, which the caller must delete; or None if there is no such lease."""
         lease = self.by_id.pop(id, None)
         if lease is None:
             return None
         self.counts[lease.kind] -= 1
         self._unindex(id, lease)
-        keys = sorted(lease.keys)
-        for key in keys:
-            del self.of[key]
-        return keys
+        return sorted(lease.keys)
 
     @property
     def due_ms(self) -> "int | None":

@@ -33,9 +33,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from .kv_deadlines import Clock
     from .kv_eviction import Records
-    from .kv_leases import LeaseRows
+    from .kv_leases import Clock, LeaseRows
     from .kv_view import Stored
 
     # Keys, and their values suffixed with their revisions.

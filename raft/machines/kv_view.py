@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
     from .kv_ranges import Order
 
-    # Consecutive keys, and their values with revision suffixes.
-    Block = tuple[list[bytes], list[bytes]]
+    # Consecutive keys, their values with revision suffixes, and their leases.
+    Block = tuple[list[bytes], list[bytes], list[int | None]]
     # A key, its value with the revision suffix, and its lease or None.
     Stored = tuple[bytes, bytes, int | None]
 
@@ -35,29 +35,35 @@ class View:
     Args:
         order: the sorted keys of the store.
         values: the store's table; each value is suffixed with the revision of its last change, in 8 bytes.
+        leases: the lease of each key that has one.
         views: the store's list of open views, which holds this view until it is fully read or dropped.
     """
 
-    def __init__(self, order: "Order", values: "dict[bytes, bytes]", views: "list[View]") -> None:
+    def __init__(
+        self, order: "Order", values: "dict[bytes, bytes]", leases: "dict[bytes, int]", views: "list[View]"
+    ) -> None:
         self._order = order
         self._values = values
+        self._leases = leases
         self._views = views
         self._kept: dict[bytes, bytes | None] = {}
+        self._kept_leases: dict[bytes, int | None] = {}
         self._last_read = b""
 
     def keep(self, key: bytes) -> None:
         """Save a key's current state, which is about to change."""
         if key > self._last_read and key not in self._kept:
             self._kept[key] = self._values.get(key)
+            self._kept_leases[key] = self._leases.get(key)
 
     def pairs(self) -> "Iterator[tuple[bytes, bytes]]":
         """Return all keys and values, sorted by key. Call either this or `items` once, before the store changes."""
         # Lazily, since a block's values may be large.
-        return ((key, held[:-8]) for keys, found in self._begin() for key, held in zip(keys, found))
+        return ((key, held[:-8]) for keys, found, _ in self._begin() for key, held in zip(keys, found))
 
-    def items(self, leases: "dict[bytes, int]") -> "Iterator[Iterable[Stored]]":
-        """Return all keys with their stored values and leases, sorted, in blocks; `leases` maps keys to leases."""
-        return (zip(keys, found, map(leases.get, keys)) for keys, found in self._begin())
+    def items(self) -> "Iterator[Iterable[Stored]]":
+        """Return all keys with their stored values and leases, sorted, in blocks."""
+        return (zip(*block) for block in self._begin())
 
     def _begin(self) -> "Iterator[Block]":
         blocks = self._blocks()
@@ -70,14 +76,16 @@ class View:
         next(order)
         self._views.append(self)
         try:
-            yield [], []
+            yield [], [], []
             for keys in order:
                 found: list[Any] = list(map(values.get, keys))
+                leases = list(map(self._leases.get, keys))
                 if kept:
                     found = list(map(kept.pop, keys, found))
+                    leases = list(map(self._kept_leases.pop, keys, leases))
                 if keys:
                     self._last_read = keys[-1]
-                yield keys, found
+                yield keys, found, leases
         finally:
             self._views.remove(self)
 

@@ -49,11 +49,11 @@ async def hit(
 async def read_session(calls: Store, key: bytes, timeout: float) -> bytes | None:
     """Return a session's value, and keep it from being evicted before those that nobody reads."""
     deadline = Deadline(timeout)
-    value: bytes | None
     try:
-        value, wants_use = (await calls._query(kv_commands.GET_USED + key, timeout)).value
+        found: tuple[bytes | None, bool] = (await calls._query(kv_commands.GET_USED + key, timeout)).value
     except CommandRefused:  # by a member of the last release, during an upgrade
-        value, wants_use = (await calls._query(kv_commands.get(key), deadline.left_s)).value, False
+        found = (await calls._query(kv_commands.get(key), deadline.left_s)).value, False
+    value, wants_use = found
     if wants_use:
         with suppress(QuorateError):  # the next read reports it
             await _apply(calls, Use(key), min(deadline.left_s, USE_TIMEOUT_S))
