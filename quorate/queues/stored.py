@@ -11,7 +11,7 @@ These keys, under `quorate/queues/NAME/`, are a stored format:
     reserve                 padding, which the first put adds and nothing reads
 
 A job has exactly one record, which moves between these keys. Its id begins with the store's revision at its put, so it
-sorts after those of all earlier puts. DUE is wall-clock time, which only orders the jobs: log time ends a delay.
+sorts after those of all earlier puts. DUE is wall-clock time, which only orders the jobs: a TTL ends a delay.
 
 The store makes most of these writes itself; see `raft.machines.kv_queues`.
 """

@@ -138,7 +138,7 @@ class Hit:
 
     def resolve(self, store: "UpdatedStore") -> "Resolved":
         """Decide what to do with the key."""
-        return kv_windows.resolve(store, self)
+        return kv_windows.admit(store, self.key, self.ttl_ms, self.amount, self.limit)
 
 
 class Use:

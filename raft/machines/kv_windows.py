@@ -14,7 +14,7 @@ from .kv_outcomes import DONE, Result
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from .kv_updates import Hit, Resolved
+    from .kv_transactions import Operation
     from .protocols import UpdatedStore
 
 # These decide which hits are admitted, so changing them takes a new feature level.
@@ -26,26 +26,27 @@ MAX_COST = (1 << 48) - 1  # totals and times wrap around beyond this
 _MARK = 12
 
 
-def resolve(store: "UpdatedStore", hit: "Hit") -> "Resolved":
-    """Admit a hit if its window has room; see `kv_updates.Hit`."""
-    period_ms = hit.ttl_ms
-    marks, now_ms = _window_of(store, hit.key)
+def admit(
+    store: "UpdatedStore", key: bytes, period_ms: int, amount: int, limit: int
+) -> "tuple[Operation | None, Result]":
+    """Return the put that adds a hit, if its window has room, and the result; see `kv_updates.Hit`."""
+    marks, now_ms = _window_of(store, key)
     first = _first_since(marks, now_ms, period_ms)
     total = _total_at(marks, len(marks) - _MARK)
     cost = (total - _total_at(marks, first - _MARK)) & MAX_COST
     age_ms = (now_ms - _time_at(marks, first)) & MAX_COST if cost else 0
-    earlier_cost, earlier_left_ms = _in_single_keys(store, hit.key)
+    earlier_cost, earlier_left_ms = _in_single_keys(store, key)
     if earlier_cost:
         cost += earlier_cost
         age_ms = max(age_ms, period_ms - earlier_left_ms)
-    if not hit.amount or cost + hit.amount > hit.limit:
+    if not amount or cost + amount > limit:
         return None, Result(DONE, (False, cost, age_ms))
     end = len(marks)
     if end > first and _shares_mark(store, (end - first) // _MARK, _time_at(marks, end - _MARK), now_ms, period_ms):
         end -= _MARK
-    mark = ((now_ms & MAX_COST) << 48 | (total + hit.amount) & MAX_COST).to_bytes(_MARK, "big")
-    put = PUT_WITH_TTL, hit.key, marks[first - _MARK : end] + mark, period_ms
-    return put, Result(DONE, (True, cost + hit.amount, age_ms))
+    mark = ((now_ms & MAX_COST) << 48 | (total + amount) & MAX_COST).to_bytes(_MARK, "big")
+    put = PUT_WITH_TTL, key, marks[first - _MARK : end] + mark, period_ms
+    return put, Result(DONE, (True, cost + amount, age_ms))
 
 
 def _window_of(store: "UpdatedStore", key: bytes) -> "tuple[bytes, int]":

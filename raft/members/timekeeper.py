@@ -16,8 +16,6 @@ from ..quorum import reached
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from ..node import Node
 
 TOLERANCE_MS = 100  # a smaller correction of the bounds is not worth an entry
@@ -118,7 +116,7 @@ class Timekeeper:
         poll = self._current()
         return poll is not None and self._logged is None and poll.bounds(now) is None
 
-    def prepare(self, commands: "Iterable[bytes]", now: int) -> bool:
+    def prepare(self, commands, now: int) -> bool:
         """Log the time if these commands need it. Return False if they must wait, or raise `ProposalRefused`."""
         poll = self._current()
         if poll is None:

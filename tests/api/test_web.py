@@ -28,6 +28,8 @@ from quorate.typed.errors import FailedHalfway
 from tests.support.daemons import CHECKOUT
 from tests.support.logs import captured_log
 
+pytestmark = pytest.mark.contract("C14")
+
 KINDS = {FailedHalfway, *(getattr(errors, name) for name in errors.__all__)}
 
 

@@ -1,5 +1,9 @@
 """`ErrorMiddleware`, under WSGI and ASGI."""
 
+import pytest
+
+pytestmark = pytest.mark.contract("C14")
+
 SITE = """
     from django.http import HttpResponse
 

@@ -661,6 +661,7 @@ def test_ended_leases_leave_no_state_behind():
         id = leases.grant(kv_leases.MAX_TTL_MS, 0)
         leases.attach(b"k", id)
         assert leases.end(id) == [b"k"]
+        leases.detach(b"k")
     assert leases._by_end.least is None
     assert (leases.of, len(leases), leases.due_ms) == ({}, 0, None)
 

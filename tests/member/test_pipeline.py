@@ -27,6 +27,8 @@ from quorate.actors.runtime.native_threads import NativeEvent
 from tests.member.members import T, create, running
 from tests.support.daemons import free_ports
 
+pytestmark = pytest.mark.contract("C13")
+
 LONG_KEY = "k" * 2000
 
 

@@ -40,7 +40,7 @@ class LeaseInfo:
 
     Attributes:
         ttl: its time to live, in seconds.
-        remaining: the seconds of log time until it expires, unless it is renewed.
+        remaining: the seconds until it expires, unless it is renewed.
         keys: the keys attached to it, sorted.
     """
 
@@ -59,7 +59,8 @@ class StoreUsage:
         keys: the number of keys.
         leases: the number of leases, including those of keys with a TTL.
         quota: the size in bytes beyond which the store refuses to grow; None if it has no quota.
-        evictable_bytes: the size of the evictable keys and their values, plus 672 bytes each. `bytes` leaves them out.
+        evictable_bytes: the size of the evictable keys and their values, plus 672 bytes each. `bytes` leaves them out,
+            and both leave out rate limits.
         eviction_budget: the size beyond which they are evicted; None if the member runs a release without eviction.
         evictions: the number of keys evicted so far.
     """

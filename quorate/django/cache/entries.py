@@ -1,7 +1,7 @@
 """How the cache's keys, values and timeouts map to those of the store.
 
 A key is `quorate/evictable/GROUP/KEY_PREFIX/KEY`. The group is `cache` or `sessions`, followed by `:LOCATION` if there
-is one. The store evicts from its largest group, so a flood of pages leaves the sessions their share.
+is one. The store knows these names, and spares a cache's small values and the sessions in use; see `kv_eviction`.
 """
 
 from __future__ import annotations
