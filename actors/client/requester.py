@@ -100,6 +100,10 @@ class LeaderTracker(ABC):
         """Return what keeps a request that has timed out from leaving this host, with the remedy, or ""."""
         return ""
 
+    def why_unreachable(self, leader: str) -> str:
+        """Return why requests do not get to the leader that the followers name, with the remedy, or ""."""
+        return ""
+
     async def wait(self, seen: int, timeout: float) -> bool:
         """Wait up to `timeout` seconds for `version` to differ from `seen`, and return whether it does."""
         if self.version == seen:
@@ -296,9 +300,7 @@ class Requester:
             return "the leader accepts it as soon as its disk has space"
         if any(isinstance(answer, Overloaded) for answer in answers.values()):
             return "the cluster is overloaded, and the request had no effect"
-        here = [answer for answer in answers.values() if not isinstance(answer, MemberRemoved)]
+        here = [answer for answer in answers.values() if not isinstance(answer, (MemberRemoved, NodeStopped))]
         followed = {answer.leader if isinstance(answer, NotLeader) else None for answer in here}
         leader = followed.pop() if len(followed) == 1 else None
-        if leader is None or leader in members:
-            return None
-        return f"the client has no address for the leader, {leader}: add its endpoint, or set the members' client-peers"
+        return None if leader is None else self.leadership.why_unreachable(leader) or None

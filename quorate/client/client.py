@@ -56,7 +56,7 @@ class Client(KeyValueCalls):
         server_keys: the members' public keys: one for each endpoint, in order, or one for all.
         tracing: an OpenTelemetry tracer other than the global one, and a sampling rate.
         discover: keep track of the members, and connect to them when the endpoints cannot serve a call. If False, the
-            client connects only to its endpoints, so writes fail unless one of them is the leader.
+            client connects only to its endpoints, which forward its writes if none of them is the leader.
 
     Raises:
         InvalidAddress: an endpoint is malformed.

@@ -22,15 +22,19 @@ from quorate.raft.membership import Configuration
 from quorate.transport_zmq.errors import InvalidAddress
 from quorate.transport_zmq.server.client_port import ClientPort
 from quorate.transport_zmq.server.guest_port import GuestPort
+from quorate.transport_zmq.server.relaying import Forward
 from quorate.transport_zmq.sockets.address import Address, is_board
 from quorate.transport_zmq.sockets.client_listener import FULL, SENT
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.calls import CALLS, RESULTS, Part
-from quorate.transport_zmq.wire.client_codec import CHANGE, PROPOSE, WATCH
+from quorate.transport_zmq.wire.client_codec import CHANGE, ON_BEHALF, PROPOSE, WATCH
 from quorate.transport_zmq.wire.frame import Header
 
 from .client_addresses import ClientAddresses
 from .ports import Peers
+
+ON_BEHALF_LEVEL = 8  # the first feature level at which every leader knows that request
+MAX_IDLE_CLIENTS = 64  # how many keys and tokens keep a connection while they have no pending request
 
 
 class MemberNode(Protocol):
@@ -85,7 +89,7 @@ class MemberConnections(ABC):
         self.member = member
         self.network = network
         self.frame_bytes = frame_bytes
-        self._connections: dict[str, MemberConnection] = {}
+        self._connections: dict[tuple[str, str], MemberConnection] = {}  # by member and client
         self._leader: str | None = None
         self._is_removed = False
 
@@ -114,25 +118,33 @@ class MemberConnections(ABC):
         """Send a frame of requests, whose answers go to `receive_results`."""
 
     def receive_results(self, member: str, part: Part) -> None:
-        if member in self._connections:
-            self._connections[member].receive_part(part)
+        for connection in self._connections.values():
+            if connection.stream == part.stream and connection.member == member:
+                connection.receive_part(part)
+                return
 
-    def connection(self, member: str) -> MemberConnection:
-        """Return the connection to a member, which may be this one. It is not necessarily ready."""
-        connection = self._connections.get(member)
+    def connection(self, member: str, client: str = "") -> MemberConnection:
+        """Return the connection to a member, which may be this one. It is not necessarily ready.
+
+        Args:
+            client: the key or token whose requests it carries, as `ON_BEHALF` names it. Each has a connection of its
+                own, so that none can use up the limits of another, or those of this member.
+        """
+        connection = self._connections.get((member, client))
         if connection is None:
-            self._drop_former_members()  # here, since only a new connection makes the table grow
-            connection = MemberConnection(self, member)
-            self._connections[member] = connection
+            self._drop_unneeded()  # here, since only a new connection makes the table grow
+            connection = MemberConnection(self, member, client)
+            self._connections[member, client] = connection
         connection.refresh()
         return connection
 
-    def _drop_former_members(self) -> None:
+    def _drop_unneeded(self) -> None:
         members = self.actor.configuration.members
-        for name, connection in list(self._connections.items()):
-            if name not in members and not connection.is_busy:
-                del self._connections[name]
-                connection.close()
+        idle = [key for key, connection in self._connections.items() if not connection.is_busy]
+        has_too_many = len(idle) >= MAX_IDLE_CLIENTS
+        for member, client in idle:
+            if member not in members or (client and has_too_many):
+                self._connections.pop((member, client)).close()
 
     def follow_role(self) -> None:
         """Stop waiting for a former leader, which may be paused or cut off, so that sessions retry at the new one."""
@@ -140,8 +152,9 @@ class MemberConnections(ABC):
         if leader != self._leader:
             former = self._leader
             self._leader = leader
-            if former in self._connections and former != self.member:
-                self._connections[former].abandon(PROPOSE, f"{former} lost its leadership before it answered")
+            for connection in list(self._connections.values()):
+                if connection.member == former and former != self.member:
+                    connection.abandon(PROPOSE, f"{former} lost its leadership before it answered")
         was_removed = self._is_removed
         self._is_removed = self.actor.is_removed
         if self._is_removed and not was_removed:  # the leader does not answer a former member
@@ -220,16 +233,19 @@ class Forwarding(MemberConnections):
         self.network.loop.call_soon(partial(self.receive_results, self.member, part))
         return SENT
 
-    def relay(self) -> Callable[[Any], None] | None:
+    def relay(self, client: str, unreached: str) -> Forward | None:
         """Return the function that sends a client's request to the leader, if the client cannot go there itself."""
-        return None if self._leader is None or self._has_client_address(self._leader) else self.to_leader()
+        leader = self._leader
+        if leader is None or leader == self.member or (leader != unreached and self._has_client_address(leader)):
+            return None
+        return self.to_leader(client if self._node.feature_level >= ON_BEHALF_LEVEL else "")
 
-    def to_leader(self) -> Callable[[Any], None] | None:
+    def to_leader(self, client: str = "") -> Forward | None:
         """Return the function that sends a request to the leader; None if this member leads, or reaches no leader."""
         leader = self._leader
         if leader is None or leader == self.member:
             return None
-        connection = self.connection(leader)
+        connection = self.connection(leader, client)
         return connection.ask if connection.problem is None else None
 
     def _has_client_address(self, member: str) -> bool:
@@ -263,9 +279,11 @@ class Forwarding(MemberConnections):
 class MemberConnection(NodeConnection):
     """A connection to a member without a socket of its own."""
 
-    def __init__(self, forwarding: MemberConnections, member: str) -> None:
+    def __init__(self, forwarding: MemberConnections, member: str, client: str = "") -> None:
         self._forwarding = forwarding
+        self._client = client
         self._carrier = _Carrier(forwarding, member)
+        self.stream = self._carrier.stream
         try:
             address = Address.parse(forwarding.address(member))
         except InvalidAddress:
@@ -307,8 +325,6 @@ class MemberConnection(NodeConnection):
 
     def receive_part(self, part: Part) -> None:
         """Handle a frame of answers, or a part of one. If a part is lost, the requests time out."""
-        if part.stream != self._carrier.stream:
-            return
         frame = part.data
         if len(frame) < part.total:
             of = (part.number, part.total, part.commit_index)
@@ -328,6 +344,9 @@ class MemberConnection(NodeConnection):
 
     def _open_channel(self) -> _Carrier:
         return self._carrier
+
+    def _preface(self) -> list[bytes]:
+        return [self._pack(ON_BEHALF, ANSWER_S, self._client)] if self._client else []
 
     def _ask(self, kind: int, arguments: Sequence[Argument], timeout_s: float, replies: Iterable[Reply]) -> None:
         if kind == WATCH and self.member != self._forwarding.member:

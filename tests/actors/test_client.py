@@ -88,17 +88,20 @@ def test_error_for_an_overloaded_leader_does_not_blame_the_network(leadership):
 
 
 @pytest.mark.parametrize(
-    ("other", "is_lost"), [(NotLeader("n1"), True), (MemberRemoved(), True), (NodeStopped("n3"), False)]
+    ("other", "is_lost"),
+    [(NotLeader("n1"), True), (MemberRemoved(), True), (NodeStopped("n3"), True), (NotLeader(None), False)],
 )
-def test_error_for_an_unresolvable_leader_hint_suggests_a_remedy(leadership, other, is_lost):
+def test_error_blames_the_route_to_a_leader_that_all_followers_name(leadership, other, is_lost):
+    leadership.why_unreachable = "no route to {}".format
     members = Members(n2=[NotLeader("n1")], n3=[other])
 
     with pytest.raises(Unavailable) as caught:
         Requester(lambda: ("n2", "n3"), members.submit, leadership).call(b"", 0.05)
-    assert ("the client has no address for the leader, n1: add its endpoint" in str(caught.value)) == is_lost
+    assert str(caught.value).endswith("; no route to n1") == is_lost
 
 
 def test_error_lists_a_member_once_despite_address_and_id_aliases(leadership):
+    leadership.why_unreachable = "no route to {}".format
     names = iter([("db2:7201",)] * 3)  # known by address at first
     members = Members(**{"db2:7201": [TermNotCommitted(3)], "n2": [NotLeader("n1")]})
 
@@ -106,7 +109,7 @@ def test_error_lists_a_member_once_despite_address_and_id_aliases(leadership):
         Requester(lambda: next(names, ("n2",)), members.submit, leadership).call(b"", 0.05)
     assert members.asked[0] == "db2:7201"
     assert list(caught.value.attempts) == ["n2"]
-    assert "the client has no address for the leader, n1" in str(caught.value)
+    assert "no route to n1" in str(caught.value)
 
 
 def test_client_follows_a_leader_hint_and_caches_the_leader(leadership):

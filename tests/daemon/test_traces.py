@@ -35,14 +35,16 @@ def started(daemons, closing):
     return leader_of(daemons)
 
 
-def test_a_put_is_one_trace_across_client_leader_and_followers(tmp_path, closing, collector):
+@pytest.mark.parametrize("is_forwarded", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_a_put_is_one_trace_across_client_leader_and_followers(is_forwarded, tmp_path, closing, collector):
     daemons = trio(tmp_path, ("--otlp", collector.url, "--trace-sampling", "0"))
     leader = started(daemons, closing)
     followers = {daemon.id for daemon in daemons if daemon is not leader}
     provider = TracerProvider(resource=Resource({"service.name": "shop"}))
     provider.add_span_processor(SimpleSpanProcessor(OTLPSpanExporter(f"{collector.url}/v1/traces")))
     tracer = provider.get_tracer("test")
-    client = closing(Client([daemon.client_address for daemon in daemons], tracing=ClientTracing(tracer, sampling=0)))
+    endpoints = [daemon.client_address for daemon in daemons if daemon is not leader or not is_forwarded]
+    client = closing(Client(endpoints, tracing=ClientTracing(tracer, sampling=0), discover=not is_forwarded))
     client.put("not", "traced")
 
     def whole():

@@ -141,6 +141,7 @@ def test_error_codes_and_request_kinds_are_stable():
     assert [STATUS, CHANGE, TRANSFER, REQUESTS, ANSWERS] == [6, 7, 8, 2, 3]
     assert [WATCH, UNWATCH, client_codec.LEAVE, LOG_LEVEL, DUMP] == [9, 10, 11, 12, 13]
     assert [client_codec.CONTEXT, BACKUP, PIECE, client_codec.MANAGE] == [14, 15, 16, 17]
+    assert [client_codec.FORWARD, client_codec.ON_BEHALF] == [18, 19]
     assert list(client_answers.OUTCOMES.values()) == [
         *("applied", "unsupported", "registered", "expired", "answered", "ahead", "full", "crowded", "invalid")
     ]

@@ -45,9 +45,11 @@ from quorate.transport_zmq.wire.client_codec import (
     ANSWERS,
     CHANGE,
     CONTEXT,
+    FORWARD,
     HELLO,
     LEAVE,
     MAX_GRACE_MS,
+    ON_BEHALF,
     PROPOSE,
     READ,
     REQUESTS,
@@ -335,6 +337,14 @@ def test_unknown_request_kind_gets_a_not_understood_error(tmp_path, closing):
         assert error.kind == 9999
         assert "requests of kind 9999" in str(error)
     assert node.statistics.refused[MESSAGE_KIND] == 3
+
+
+def test_client_cannot_name_another_client_or_put_a_preface_later(tmp_path, closing):
+    raw = closing(RawClient(one_node(tmp_path, closing).port.address))
+
+    raw.ask((ON_BEHALF, "token admin ann"), (FORWARD, "n2"))
+
+    assert [type(error_in(answer)) for answer in raw.answers(2)] == [NotUnderstood] * 2
 
 
 def test_request_with_an_invalid_argument_gets_an_error(tmp_path, closing):

@@ -30,7 +30,7 @@ from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.text import text_of
 from quorate.actors.tracing.context import TraceContext
-from quorate.raft.driver.requests import ChangeMembership, Propose, ProposeAll, ReadAll, TransferLeadership
+from quorate.raft.driver.requests import ProposeAll, ReadAll
 from quorate.raft.errors import MemberRemoved, NotLeader, OutcomeUnknown, RaftError, ReadFailed
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.capabilities import Capabilities
@@ -59,11 +59,13 @@ from quorate.transport_zmq.wire.client_codec import (
     BACKUP,
     CONTEXT,
     DUMP,
+    FORWARD,
     HELLO,
     LEAVE,
     LOG_LEVEL,
     MANAGE,
     PIECE,
+    PREFACES,
     PROPOSE,
     READ,
     READ_LEASE,
@@ -83,8 +85,9 @@ from .admission import AdmissionControl, SessionShares
 from .backups import Backups
 from .client_session import Caller, ConnectionId, Encode, Pending, Send
 from .management import Manage, Management
-from .node_info import greeting, origin, report, ways
-from .permissions import LEADER_KINDS, Permissions, may_batch
+from .node_info import greeting, standing, status_of, ways
+from .permissions import LEADER_KINDS, Permissions, may_batch, screen_revoked
+from .relaying import Forward, Relay, describe, pass_on, take_grant, take_preface
 from .translation import (
     BATCHABLE_COMMAND,
     CONSISTENCIES,
@@ -110,9 +113,6 @@ _IMMEDIATE_KINDS = (HELLO, STATUS, UNWATCH, LEAVE, CONTEXT)
 _OF_DAEMON = (LOG_LEVEL, DUMP)
 _OF_BACKUP = (BACKUP, PIECE)
 _OUT_OF_BAND_KINDS = frozenset((*_OF_DAEMON, *_OF_BACKUP, MANAGE))
-_LEADER_MESSAGES = (Propose, ChangeMembership, TransferLeadership)
-
-Forward = Callable[[Any], None]  # sends a message to the leader; the result of a proposal comes back encoded
 
 
 class ClientPort:
@@ -126,7 +126,7 @@ class ClientPort:
         set_log_level: sets the log level, unless passed None, and returns the current level. None without a daemon.
         dump: returns the daemon's debug dump as JSON bytes. None without a daemon.
         tracing: the node's tracing, or None.
-        relay: returns how to reach the leader if clients cannot be redirected to it, and None otherwise.
+        relay: passes on the writes of clients that cannot be redirected to the leader. None always redirects.
 
     Raises:
         InvalidAddress: `listen` is invalid.
@@ -145,7 +145,7 @@ class ClientPort:
         set_log_level: Callable[[str | None], str] | None = None,
         dump: Callable[[], bytes] | None = None,
         tracing: MemberTracing | None = None,
-        relay: Callable[[], Forward | None] = lambda: None,
+        relay: Relay | None = None,
     ) -> None:
         self.facts = facts
         self.set_log_level = set_log_level
@@ -234,7 +234,7 @@ class ClientPort:
         facts: Callable[[], dict[str, Any]] | None = None,
         set_log_level: Callable[[str | None], str] | None = None,
         dump: Callable[[], bytes] | None = None,
-        relay: Callable[[], Forward | None] | None = None,
+        relay: Relay | None = None,
         manage: Manage | None = None,
         service: Callable[[], str] | None = None,
     ) -> None:
@@ -273,6 +273,8 @@ class ClientPort:
     ) -> None:
         """Serve a frame of requests from a sender with a member's key, which may do everything that an admin may.
 
+        Requests that the sender passes on for a client have only that client's rights and shares.
+
         Args:
             connection: identifies the sequence in which the requests are numbered.
             send: sends a frame of answers back.
@@ -281,8 +283,11 @@ class ClientPort:
         """
         try:
             cluster, requests = self._requests_in(frame)
-            error = screen_outsider(requests, member, self._actor) if is_joining else None
-            caller = self._callers.get(connection) or self._new_caller(connection, send)
+            take_preface(requests, FORWARD)  # `forward` decides that here
+            grant = take_grant(requests)
+            error = screen_outsider(requests, member, self._actor) if is_joining else screen_revoked(grant, self._actor)
+            credential = "" if grant is None else grant.name
+            caller = self._callers.get(connection) or self._new_caller(connection, send, credential=credential)
         except Refusal as refusal:
             self._network.statistics.refuse(refusal.reason, refusal.detail, member)
             return
@@ -290,7 +295,7 @@ class ClientPort:
             self._answer_error(caller, [request.number for request in requests], error)
             return
         self._forward = forward
-        self._serve(caller, None, cluster, requests, len(frame), lambda: member)
+        self._serve(caller, grant, cluster, requests, len(frame), lambda: member)
 
     def drain(self, timeout: float) -> bool:
         """Refuse new requests, and wait up to `timeout` seconds for the pending ones to be answered.
@@ -314,15 +319,8 @@ class ClientPort:
 
     def status(self) -> dict[str, Any]:
         """Return the node's status (see `node_info.report`) merged with `facts`, as a JSON object."""
-        status: dict[str, Any] = {"id": self._member, "role": "down"}
-        actor = self._actor
-        if actor is not None:
-            status = report(actor.status())
-            status["cluster"] = f"{actor.cluster:x}" if actor.cluster else None
-            status["machine"] = actor.machine_version
-            status["incarnation"] = f"{actor.incarnation:x}" if actor.incarnation else None
-        status["client_address"] = self._addresses.get(self._member)
-        return {**status, **self.facts()}
+        status = {"id": self._member, "role": "down"} if self._actor is None else status_of(self._actor)
+        return {**status, "client_address": self._addresses.get(self._member), **self.facts()}
 
     def load(self) -> dict[str, int]:
         """Return the counts of pending work, as a JSON object."""
@@ -377,8 +375,10 @@ class ClientPort:
         except Refusal as refusal:
             statistics.refuse(refusal.reason, refusal.detail, source_of(frame))
             return
+        unreached = take_preface(requests, FORWARD)
         statistics.count_received(len(frame), len(requests))
-        self._forward = self.relay() if any(request.kind in LEADER_KINDS for request in requests) else None
+        has_writes = any(request.kind in LEADER_KINDS for request in requests)
+        self._forward = self.relay(describe(grant), unreached) if has_writes and self.relay is not None else None
         self._serve(caller, grant, cluster, requests, len(frame), partial(source_of, frame))
 
     def _serve(
@@ -520,6 +520,8 @@ class ClientPort:
             self._answer(caller, [Answer(number, DONE, self._once(HELLO, self.hello))])
         elif kind == STATUS:
             self._answer(caller, [Answer(number, DONE, self._once(STATUS, self.status))])
+        elif kind == LEAVE and self._forward is not None:
+            self._forward(farewell(request))
         elif kind == LEAVE:
             self._put([] if self._actor is None else [farewell(request)])
         elif kind == CONTEXT:
@@ -594,11 +596,11 @@ class ClientPort:
         has_capacity: bool,
         budget: result_codec.Budget,
     ) -> Any:
-        """Register a request, and return the message for the node, or None if it is answered; raise to refuse it."""
+        """Register a request, and return the message for the node, or None if it needs none; raise to refuse it."""
         kind, number, grace_ms, argument = request
         context, self._context = self._context, None
         self._permissions.check(request, grant, self._actor)
-        if kind != PROPOSE and not request.is_known:
+        if kind != PROPOSE and (kind in PREFACES or not request.is_known):
             self._network.statistics.refuse(MESSAGE_KIND, repr(kind), "a client")
             raise NotUnderstood(self._member, kind)
         actor = self._actor
@@ -613,8 +615,8 @@ class ClientPort:
         if not has_capacity:
             self._admission.check(caller, size)
         is_read = kind in CONSISTENCIES or kind == WATCH
-        is_forwarded = kind == PROPOSE and self._forward is not None
-        encode = of_reply if is_forwarded else self.translator.encoder(request)
+        forward = self._forward if kind in LEADER_KINDS else None
+        encode = of_reply if kind == PROPOSE and forward is not None else self.translator.encoder(request)
         pending = Pending(caller, [number], is_read, encode, size, now_s + grace_ms / 1000)
         message = message_of(request, partial(self._on_reply, pending), actor, budget)
         if kind == WATCH:
@@ -625,17 +627,14 @@ class ClientPort:
                 self._answer(caller, [of_reply(number, refusal)])
                 return None
         self._admission.begin(pending)
-        is_traced = kind == PROPOSE and not is_forwarded and (context is not None or number in self._drawn)
-        if self.tracing is not None and is_traced:
+        if forward is not None:
+            pass_on(forward, message, context)
+            return None
+        if self.tracing is not None and kind == PROPOSE and (context is not None or number in self._drawn):
             self.tracing.trace(message, context)
         return message
 
     def _put(self, messages: list[Any]) -> None:
-        if self._forward is not None:
-            for message in messages:
-                if isinstance(message, _LEADER_MESSAGES):
-                    self._forward(message)
-            messages[:] = [message for message in messages if not isinstance(message, _LEADER_MESSAGES)]
         if messages:
             assert self._actor is not None, "messages exist only while there is a node"
             try:
@@ -780,18 +779,15 @@ class ClientPort:
         """Return the answer to `HELLO`."""
         actor = self._actor
         leader = None if actor is None or self._draining else actor.leader
-        if leader is not None and self.relay() is not None:
+        if leader is not None and self.relay is not None and self.relay("", "") is not None:
             leader = self._member  # clients take this to mean: send your writes here
         limits = (None if actor is None else actor.session_limits) or self._session_limits
         about = greeting(self._member, leader, self._machine, limits, self._limits.frame_bytes)
         if self._service is not None:
             about["service"] = self._service()
         if actor is not None:
-            _, committed = actor.committed
-            # Include both configurations, since a pending change may still be rolled back.
-            members = sorted({*committed.members, *actor.configuration.members})
-            about.update(origin(actor.session_machine), members=members, commit_index=actor.commit_index)
-            about.update(feature_level=actor.feature_level, traces=self.tracing is not None)
+            forwards = self.relay is not None and self._machine is not None  # a client's reads follow its writes
+            about.update(standing(actor), traces=self.tracing is not None, forwards=forwards)
         return {**about, **ways(self._addresses, self._network.security)}
 
 

@@ -24,7 +24,8 @@ from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.sockets.security import source_of
 from quorate.transport_zmq.wire.frame import KNOCK
 
-from .client_port import ClientPort, Forward
+from .client_port import ClientPort
+from .relaying import Forward
 
 MAX_CONNECTIONS = 1024
 

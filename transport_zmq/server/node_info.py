@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorate.actors.machine import declared_name, is_store
+from quorate.actors.supervision.node import NodeActor
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
@@ -65,6 +66,16 @@ def report(status: Status) -> dict[str, Any]:
     }
 
 
+def status_of(actor: NodeActor) -> dict[str, Any]:
+    """Return the `report` of a running node, with its identity."""
+    return {
+        **report(actor.status()),
+        "cluster": f"{actor.cluster:x}" if actor.cluster else None,
+        "machine": actor.machine_version,
+        "incarnation": f"{actor.incarnation:x}" if actor.incarnation else None,
+    }
+
+
 def _restoring(how_far: tuple[int, int] | None) -> dict[str, int] | None:
     return None if how_far is None else {"taken_bytes": how_far[0], "size_bytes": how_far[1]}
 
@@ -86,7 +97,19 @@ def greeting(
     }
 
 
-def origin(sessions: SessionMachine | None) -> dict[str, Any]:
+def standing(actor: NodeActor) -> dict[str, Any]:
+    """Return what a running node adds to the `greeting`."""
+    _, committed = actor.committed
+    return {
+        **_origin(actor.session_machine),
+        # Include both configurations, since a pending change may still be rolled back.
+        "members": sorted({*committed.members, *actor.configuration.members}),
+        "commit_index": actor.commit_index,
+        "feature_level": actor.feature_level,
+    }
+
+
+def _origin(sessions: SessionMachine | None) -> dict[str, Any]:
     """Return what changes in the `greeting` if the cluster began as the store, or may have."""
     if sessions is None:
         return {}

@@ -29,6 +29,7 @@ from .translation import manages_tokens, sets_quota
 NOT_ADMIN_TOKEN = "the token {} lacks the admin role, which this request needs; create one with --role admin"
 READS_ONLY = "{} has the reader role, which allows only reads, watches and queries; writes need the client role"
 AT_WITNESS = "{} is a witness, which does not know the revoked tokens; use the members' secret for this request"
+REVOKED_TOKEN = "the token {} has been revoked; use another one, or ask an admin to reinstate it"
 NEEDS_SECRET = "a token cannot create or replace a cluster; use the members' secret for this request"
 
 LEADER_KINDS = frozenset((PROPOSE, CHANGE, TRANSFER, LEAVE))
@@ -72,6 +73,13 @@ class Permissions:
             raise NotLeader(actor.leader, self._addresses.get(actor.leader or ""))
         if kind in (LOG_LEVEL, DUMP) and actor.revocations is None:
             raise Unauthorized(grant.name, AT_WITNESS.format(self._member))
+
+
+def screen_revoked(grant: Grant | None, actor: NodeActor | None) -> Unauthorized | None:
+    """Return the error for a revoked token's requests, which a follower may pass on until it has applied that entry."""
+    if type(grant) is not TokenGrant or actor is None or grant.name not in (actor.revocations or ()):
+        return None
+    return Unauthorized(grant.name, REVOKED_TOKEN.format(grant.name))
 
 
 def may_batch(kind: int, grant: Grant | None, actor: NodeActor | None) -> bool:

@@ -66,6 +66,10 @@ CONTEXT = 14  # argument: the span of the next request in the frame, see `actors
 BACKUP = 15  # takes a copy of the state and returns its description, see `server/backups.py`; argument: nil
 PIECE = 16  # the next piece of the copy that this connection has taken; argument: nil
 MANAGE = 17  # for this member alone, see `server/management.py`; argument: a msgpack map
+FORWARD = 18  # lets a follower pass the frame's writes on; argument: the leader that the client cannot reach
+ON_BEHALF = 19  # from a member that passes writes on; argument: their client, see `server/relaying.py`
+
+PREFACES = (FORWARD, ON_BEHALF)  # each counts only as the first request of a frame, and is then not answered
 
 _NOTHING = type(None)
 _ARGUMENTS: dict[int, tuple[type, ...]] = {
@@ -86,6 +90,8 @@ _ARGUMENTS: dict[int, tuple[type, ...]] = {
     BACKUP: (_NOTHING,),
     PIECE: (_NOTHING,),
     MANAGE: (bytes,),
+    FORWARD: (str,),
+    ON_BEHALF: (str,),
 }
 
 MAX_NUMBER = (1 << 63) - 1

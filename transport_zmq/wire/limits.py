@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from quorate.raft.config import Config
 
-from .rows import FULL_BYTES, OVERHEAD_BYTES
+from .rows import BATCH_ITEMS, FULL_BYTES, OVERHEAD_BYTES
 from .rows import FULL_ITEMS as FULL_ITEMS
 
 MIN_ITEMS = 65_536  # during a settings rollout, peers may send more items per frame than this member does
@@ -49,7 +49,8 @@ class ClientLimits:
 
     Attributes:
         frame_bytes: maximum size of a frame; larger ones are refused.
-        frame_requests: maximum number of requests in a frame; clients send at most `BATCH_ITEMS`.
+        frame_requests: maximum number of requests in a frame; clients send at most `BATCH_ITEMS`, each with a trace
+            context, and a preface.
         frame_values: maximum number of values in all queries of a frame, see `raft.machines.result_codec.Budget`. Each
             request after the first counts as `REQUEST_VALUES`. Decoding a frame blocks all other work, for up to 10 ms.
         requests: maximum number of pending requests of one client.
@@ -68,7 +69,7 @@ class ClientLimits:
     """
 
     frame_bytes: int
-    frame_requests: int = 512
+    frame_requests: int = 2 * BATCH_ITEMS + 1
     frame_values: int = 8192
     requests: int = 4096
     request_bytes: int = 8 * 1024 * 1024

@@ -350,7 +350,7 @@ _OPTIONS = (
     _connection_option(
         "--no-discover",
         is_flag=True,
-        help="Connect only to --endpoints, even if the leader is not among them.",
+        help="Connect only to --endpoints. If the leader is not among them, they pass writes on to it.",
     ),
     click.option(
         "--timeout",

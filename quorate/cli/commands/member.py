@@ -46,8 +46,8 @@ def command() -> None:
 @command.command("list")
 @asks
 def list_members(client: Client, timeout: float, as_json: bool) -> None:
-    """List the members, as the leader knows them."""
-    node = _leader(client, timeout)
+    """List the members, as the leader knows them, or a follower if the leader cannot be reached."""
+    node = _best_informed(client, timeout)
     configuration = node["configuration"]
     members = [
         {
@@ -176,22 +176,23 @@ def demote(client: Client, timeout: float, as_json: bool, id: str) -> None:
 
 
 def _members(client: Client, timeout: float) -> list[str] | None:
-    """Return the member ids according to the leader, or None if the leader does not answer in time."""
+    """Return the member ids according to `_best_informed`, or None if no leader is found in time."""
     try:
-        return _ids(_leader(client, timeout)["configuration"])
+        return _ids(_best_informed(client, timeout)["configuration"])
     except Unavailable:
         return None
 
 
-def _leader(client: Client, timeout: float) -> dict[str, Any]:
+def _best_informed(client: Client, timeout: float) -> dict[str, Any]:
+    """Return the status of the leader or, if it cannot be reached, of its most advanced follower."""
     statuses = client.status(timeout, cluster=True)
-    leading = [found.node for found in statuses if found.node is not None and found.node["role"] == "leader"]
-    if not leading:
+    informed = [found.node for found in statuses if found.node is not None and found.node.get("leader")]
+    if not informed:
         answers = {found.endpoint: found.problem or "not the leader" for found in statuses}
         waiting = [found.node for found in statuses if found.node is not None and not found.node["cluster"]]
         advice = [node["why_not_ready"] for node in waiting if node.get("why_not_ready")]
         raise Unavailable("no leader was found", timeout, answers, *advice[:1])
-    return max(leading, key=lambda node: int(node["term"]))
+    return max(informed, key=lambda node: (node["term"], node["role"] == "leader", node["last_index"]))
 
 
 def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout: float) -> dict[str, Any]:
@@ -207,7 +208,7 @@ def _status_of(client: Client, endpoint: str, key: str | None, id: str, timeout:
 def _check_node_version(client: Client, timeout: float, joining: dict[str, Any]) -> None:
     """Reject a node whose version is too old for the cluster: it would stay a learner that cannot apply the log."""
     with suppress(Unavailable):  # the cluster checks this too
-        level, supported = _leader(client, timeout)["feature_level"], joining["supported_level"]
+        level, supported = _best_informed(client, timeout)["feature_level"], joining["supported_level"]
         if supported < level:
             reason = f"its version supports feature levels up to {supported}, and the cluster is at {level}"
             raise InvalidChange(joining["id"], f"{reason}: upgrade it to the version that the members run")

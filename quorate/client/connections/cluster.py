@@ -3,12 +3,14 @@
 The connections to the endpoints are permanent. Every hello response lists the members, and an idle client keeps asking,
 but the client connects to a discovered member only when it needs to: to reach the leader, or because no connected node
 can serve it. So an announced address that this client cannot reach costs nothing while its endpoints work.
+
+If a follower names a leader to which the client has no connection, the client dials that leader, and meanwhile asks the
+follower to pass its writes on. Each frame names that leader, so the follower redirects it again once another leads.
 """
 
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -68,8 +70,9 @@ class ClusterConnections(RemoteLinks):
         if keys is not None or token is not None:
             security = Security(keys, AllowList(None), token=token)
         self._network = Network(security, resolve=resolve, loop=loop)
+        self._now_s = loop.now_s
         self._cluster = 0
-        self._leader: str | None = None
+        self._leader: str | None = None  # or the follower that passes this client's writes on
         self._leader_node: NodeConnection | None = None  # the leader's connection, as last looked up
         self._names: tuple[str, ...] | None = None  # cached result of `members`; None after a change
         self._waiting = 0
@@ -78,13 +81,13 @@ class ClusterConnections(RemoteLinks):
         self._may_be_refused = False  # whether a node may refuse this client, or belong to another cluster
         self._probe_alarm = Alarm(PROBE_S, self._probe, loop)
         self._ready: dict[NodeConnection, str | None] = {}  # the ready nodes, and the leader that each reported
-        self._lost_s = time.monotonic()  # when a ready node was last lost
+        self._lost_s = self._now_s()  # when a ready node was last lost
         self.discovery = discovery
         self._dialed_s: dict[NodeConnection, float] = {}  # the discovered nodes, and when each was opened
         self._unconfirmed: set[NodeConnection] = set()  # those that have never responded as a member of the cluster
         self._endpoints = [self._open(*way) for way in ways]
         self._nodes = list(self._endpoints)  # the endpoints come first, so that their indexes never change
-        self.refreshed_s = time.monotonic()
+        self.refreshed_s = self._now_s()
         self._refreshes = self._missed_refreshes = 0
         self._refresh_alarm = Alarm(REFRESH_S, self._refresh, loop)
         self._token = token
@@ -110,15 +113,16 @@ class ClusterConnections(RemoteLinks):
 
         def reply(error: Exception | None, result: Any) -> None:
             if isinstance(error, NotLeader):
+                self._leader, self._leader_node = error.leader, None
                 if node in self._ready:
                     self._ready[node] = error.leader
-                self._leader, self._leader_node = error.leader, None
+                    self._choose_route(node, error.leader)
                 if error.leader is not None:
                     self.connect_to(error.leader)
             elif isinstance(error, (ReadFailed, NodeStopped)) and not isinstance(error, NotConnected):
                 self._connect_to_all()
             elif error is None and isinstance(message, Propose) and node is not None:
-                # Only a leader can apply a command.
+                # It leads, or has passed the command on.
                 self._leader, self._leader_node = node.member, node
             future.answer(error, result)
 
@@ -151,6 +155,32 @@ class ClusterConnections(RemoteLinks):
             node = self._leader_node = None if self._leader is None else self._node(self._leader)
         return node
 
+    def _choose_route(self, follower: NodeConnection, leader: str | None) -> None:
+        """Have a follower pass writes on to the leader that it has named, unless this client can go there itself."""
+        was_redirected = follower.forwards_to is None
+        can_forward = follower.about is not None and follower.about.forwards
+        follower.forwards_to = leader if can_forward and not self._reaches(leader) else None
+        if follower.forwards_to is not None:
+            self._leader = follower.member
+            # Further retries wait for a probe: a follower and a former leader may keep naming different leaders.
+            if was_redirected:
+                self._wake()
+
+    def _reaches(self, member: str | None) -> bool:
+        """Whether a member is connected. If it is merely slow, a detour would only add to its load."""
+        return any(node.member == member and node.is_trusted for node in self._ready)
+
+    def why_unreachable(self, leader: str) -> str:
+        if self._reaches(leader):
+            return ""
+        contact = self.discovery.members.contacts.get(leader)
+        where = f" at {contact.address}" if contact is not None and contact.address else ""
+        if any(node.forwards_to == leader for node in self._ready):
+            cause = "no follower could pass the request on: check that the leader runs, and that they reach it"
+        else:
+            cause = "the members that it reaches do not forward: upgrade them, add its endpoint, or set client-peers"
+        return f"the client cannot reach the leader, {leader}{where}, and {cause}"
+
     def connections(self, all_members: bool) -> list[NodeConnection]:
         return list(filter(self._is_distinct, self._nodes)) if all_members else self._endpoints
 
@@ -180,7 +210,7 @@ class ClusterConnections(RemoteLinks):
             node = self._open(address, contact.keys, is_discovered=True)
             self._nodes.append(node)
             self._unconfirmed.add(node)
-            self._dialed_s[node] = time.monotonic()
+            self._dialed_s[node] = self._now_s()
             self._names = None
         elif node is not None and node.is_discovered and node.about is None:
             node.take_keys(contact.keys)
@@ -233,14 +263,14 @@ class ClusterConnections(RemoteLinks):
         return self._may_be_refused and self._is_replaced
 
     def leader(self) -> str | None:
-        """Return the id of the leader, or None if it is not known."""
+        """Return the id of the leader, or of the follower that passes writes on to it; None if it is not known."""
         return self._leader
 
     async def wait(self, seen: int, timeout: float) -> bool:
         """Wait for a change, while polling all nodes for the leader."""
         if self.version == seen:
-            if not self._waiting and time.monotonic() - self._waited_s > MAX_PROBE_S:
-                self._search_s = time.monotonic()
+            if not self._waiting and self._now_s() - self._waited_s > MAX_PROBE_S:
+                self._search_s = self._now_s()
                 self._probe_alarm.cancel()
             self._waiting += 1
             self._set_probe()
@@ -248,7 +278,7 @@ class ClusterConnections(RemoteLinks):
                 await super().wait(seen, timeout)
             finally:
                 self._waiting -= 1  # also after an interrupt or a cancellation
-                self._waited_s = time.monotonic()
+                self._waited_s = self._now_s()
         return self.version != seen
 
     def close(self, session: int | None = None) -> None:
@@ -286,7 +316,7 @@ class ClusterConnections(RemoteLinks):
         """Whether a node is healthy, a majority could elect a leader, or a discovered member may still respond."""
         contacts = self.discovery.members.contacts
         reached = {node.member for node in self._ready if node.cluster and node.member in contacts}
-        since_s = time.monotonic() - DIAL_S
+        since_s = self._now_s() - DIAL_S
         silent = (node for node in self._unconfirmed if node.refusal is None and not node.is_elsewhere)
         is_dialing = any(self._dialed_s[node] > since_s for node in silent)
         return self._is_served or 2 * len(reached) > len(contacts) or is_dialing
@@ -314,7 +344,7 @@ class ClusterConnections(RemoteLinks):
         """
         nodes = self._confirmed
         elsewhere = sum(node.is_elsewhere for node in nodes)
-        is_alone = not self._ready and time.monotonic() - self._lost_s > REPLACED_S
+        is_alone = not self._ready and self._now_s() - self._lost_s > REPLACED_S
         return (2 * elsewhere > len(nodes) or (elsewhere > 0 and is_alone)) and not self._may_be_served
 
     def _open(self, address: Address, keys: list[str], *, is_discovered: bool = False) -> NodeConnection:
@@ -343,11 +373,13 @@ class ClusterConnections(RemoteLinks):
 
     def _refresh(self) -> None:
         """Ask the next node for the member list, and adjust the connections to it."""
-        self.refreshed_s = time.monotonic()
+        self.refreshed_s = self._now_s()
         self._refresh_alarm.set()
         self._close_unneeded()
         if not self._is_served or self._missed_refreshes >= MAX_MISSED_REFRESHES:
             self._connect_to_all()
+        elif (node := self._find_leader()) is not None and node.forwards_to is not None:
+            self.connect_to(node.forwards_to)  # the route may return at any time
         self._refreshes += 1
         self._missed_refreshes += 1  # until a healthy node responds
         ready = list(self._ready)
@@ -363,7 +395,7 @@ class ClusterConnections(RemoteLinks):
                 # A healthy node stays even if it is not listed: an outdated report must not cut the client off.
                 is_needed = (node.member in contacts or node.is_healthy) and self._is_distinct(node)
             else:
-                is_late = time.monotonic() - dialed_s > UNREACHABLE_S
+                is_late = self._now_s() - dialed_s > UNREACHABLE_S
                 is_needed = node.endpoint in addresses and not (is_late and self._is_served and not self._waiting)
             if not is_needed and not node.is_busy:
                 self._nodes.remove(node)
@@ -401,6 +433,9 @@ class ClusterConnections(RemoteLinks):
             self._unconfirmed.discard(node)
             self.discovery.learn(node.cluster, about)
             self._share_keys(about)
+            for follower in self._ready:
+                if follower.forwards_to == about.member:
+                    follower.forwards_to = None
         if node.is_healthy:
             self._missed_refreshes = 0
         elif not self._is_served:
@@ -411,12 +446,13 @@ class ClusterConnections(RemoteLinks):
         if about is None:
             if node in self._ready:
                 del self._ready[node]
-                self._lost_s = time.monotonic()
+                self._lost_s = self._now_s()
                 self._wake()
             return
         leader = about.leader if node.is_trusted else None
-        # Retry whenever a node reports itself as the leader. A report of another leader counts only if it is new.
-        is_news = node not in self._ready or leader == about.member or leader not in (None, self._ready[node])
+        # Retry whenever a node that takes writes reports a leader. Any other report of one counts only if it is new.
+        takes_writes = leader == about.member or (leader is not None and node.forwards_to is not None)
+        is_news = node not in self._ready or takes_writes or leader not in (None, self._ready[node])
         self._ready[node] = leader
         if leader == about.member:
             self._leader = leader
@@ -451,7 +487,7 @@ class ClusterConnections(RemoteLinks):
             self._set_probe()
 
     def _set_probe(self) -> None:
-        searched_s = time.monotonic() - self._search_s
+        searched_s = self._now_s() - self._search_s
         self._probe_alarm.set(min(max(PROBE_S, searched_s / PROBE_SHARE), MAX_PROBE_S))
 
 

@@ -43,6 +43,7 @@ from quorate.transport_zmq.wire.client_codec import (
     CHANGE,
     CONTEXT,
     DUMP,
+    FORWARD,
     HELLO,
     LEAVE,
     LOG_LEVEL,
@@ -105,6 +106,7 @@ class About:
         shared_keys: the members' public key under each secret that the node accepts; empty without a shared secret.
         is_typed: whether its state machine is a typed machine, which can describe itself.
         may_be_store: whether it has applied too little to know if the cluster has added its typed machine.
+        forwards: whether it passes writes on to the leader if the client asks for that.
     """
 
     member: str
@@ -124,6 +126,7 @@ class About:
     shared_keys: Sequence[str] = ()
     is_typed: bool = False
     may_be_store: bool = False
+    forwards: bool = False
 
     @classmethod
     def of(cls, told: dict[str, Any]) -> About:
@@ -192,6 +195,7 @@ class NodeConnection:
         refusal: the error if the node refuses this client; None otherwise, or if that is not known.
         is_elsewhere: whether the node has reported, on the current connection, that it belongs to another cluster.
         carries_backup: whether a backup is being downloaded, even if no chunk is requested at the moment.
+        forwards_to: the leader to which the node is asked to pass writes on; None to be redirected instead.
     """
 
     def __init__(
@@ -213,6 +217,7 @@ class NodeConnection:
         self.refusal: NotAdmitted | None = None
         self.is_elsewhere = False
         self.carries_backup = False
+        self.forwards_to: str | None = None
         self._network = network
         self._now_s = network.loop.now_s
         self._cluster = cluster
@@ -368,7 +373,7 @@ class NodeConnection:
         about = self.about
         if about is None or about.feature_level >= MIN_LEVEL or not isinstance(message, Propose):
             return False
-        if about.leader == about.member:
+        if about.leader == about.member or self.forwards_to is not None:
             return True  # the caller's search for a leader keeps `about` current
         self.greet(is_routine=True)  # it may have been elected since; a new session's first command will know
         return False
@@ -403,7 +408,7 @@ class NodeConnection:
             pieces[0] = self._pack(CONTEXT, 0.001, context.encode()) + pieces[0]
         self._add(pieces)
 
-    def _pack(self, kind: int, timeout_s: float, argument: bytes | int) -> bytes:
+    def _pack(self, kind: int, timeout_s: float, argument: bytes | str | int) -> bytes:
         """Encode a request that expects no response."""
         self._last += 1
         return self._packer.pack((kind, self._last, int(timeout_s * 1000), argument))
@@ -442,7 +447,11 @@ class NodeConnection:
     def _send_pieces(self) -> None:
         pieces, self._pieces, self._pieces_bytes = self._pieces, [], 0
         if pieces:
-            self._channel.send(frame_of(REQUESTS, self._cluster(0, False), pieces))
+            self._channel.send(frame_of(REQUESTS, self._cluster(0, False), self._preface() + pieces))
+
+    def _preface(self) -> list[bytes]:
+        """Return what each frame begins with."""
+        return [] if self.forwards_to is None else [self._pack(FORWARD, ANSWER_S, self.forwards_to)]
 
     # Responses
 
@@ -566,6 +575,7 @@ class NodeConnection:
         self._pieces, self._pieces_bytes = [], 0
         asked, self._pending = self._pending, {}
         self._greeted = False
+        self.forwards_to = None  # the node may return with an older release
         if self.about is not None:
             self.about = None
             self._on_change()
