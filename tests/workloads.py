@@ -18,6 +18,7 @@ from tests.lives.replicas import Replicas
 from tests.service.run import ServiceRun
 from tests.support.arguments import at_least
 from tests.workers.apps import Apps
+from tests.workers.clients import Clients
 from tests.workers.guests import Guests
 from tests.workers.programs import Calls, Increments, Jobs, Leases
 from tests.workers.queues import Queues
@@ -34,6 +35,7 @@ WORKLOADS = {
         Apps,
         Untyped,
         Guests,
+        Clients,
         Calls,
         Increments,
         Jobs,
@@ -67,6 +69,8 @@ def simulation(seed, *workloads):
         return ServiceRun(
             seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads
         )
+    if Clients in workloads:
+        return ServiceRun(seed, rng.pick((2, 3, 3, 3, 5)), seconds=rng.between(2, 8), workloads=workloads)
     nodes = rng.pick((1, 3, 3) if Deploys in workloads or Lives in workloads else (1, 1, 3))
     return ServiceRun(seed, nodes, seconds=rng.between(1, 5), workloads=workloads)
 
