@@ -207,6 +207,7 @@ from quorate.transport_zmq.errors import InvalidSecret as InvalidSecret
 from quorate.transport_zmq.errors import InvalidToken as InvalidToken
 from quorate.transport_zmq.errors import KeyFileError as KeyFileError
 from quorate.transport_zmq.errors import KeyFileExposed as KeyFileExposed
+from quorate.transport_zmq.errors import NoAccountSecret as NoAccountSecret
 from quorate.transport_zmq.errors import NoBoardKey as NoBoardKey
 from quorate.transport_zmq.errors import NotAdmitted as NotAdmitted
 from quorate.transport_zmq.errors import NotAnswerable as NotAnswerable

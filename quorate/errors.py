@@ -48,9 +48,9 @@ _EXPORTS = {
     "quorate.transport_sim.workloads.requests": "NotARequest NotYielded",
     "quorate.transport_zmq.errors": (
         "AllowListExposed AnotherCluster BackupCutOff CannotListen ClientClosed InsecureBind InvalidAddress "
-        "InvalidAllowList InvalidBoardKeys InvalidSecret InvalidToken KeyFileError KeyFileExposed NoBoardKey "
-        "NotAdmitted NotAnswerable NotConnected NotUnderstood PortOverloaded TransportError Unauthorized WrongLoop "
-        "WrongMachine"
+        "InvalidAllowList InvalidBoardKeys InvalidSecret InvalidToken KeyFileError KeyFileExposed NoAccountSecret "
+        "NoBoardKey NotAdmitted NotAnswerable NotConnected NotUnderstood PortOverloaded TransportError "
+        "Unauthorized WrongLoop WrongMachine"
     ),
     "quorate.transport_zmq.refusal": "Refusal",
     "quorate.transport_zmq.security.allow_list_file": "KeyOfAnother NotOnList",

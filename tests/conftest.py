@@ -1,7 +1,9 @@
 """What every test of the project shares."""
 
 import gc
+import os
 import signal
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, Phase, settings
@@ -13,6 +15,9 @@ from tests.micropython.interpreters import any_micropython, micropython
 from tests.support.mounts import namespace
 
 __all__ = ["any_micropython", "micropython", "namespace"]
+
+# Keeps the account's secret out of the real home. Set on import, before any helper copies the environment.
+os.environ["XDG_STATE_HOME"] = str(Path(__file__).resolve().parents[1] / "build" / "state")
 
 pytest_plugins = ["tests.platforms", "tests.tiers"]
 pytest.register_assert_rewrite("tests.support.local_fixtures", "tests.support.socket_fixtures")

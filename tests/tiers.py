@@ -100,6 +100,7 @@ PATHS = {
     "windows/test_checkout.py": SYSTEM,
     # These need no socket.
     "cli/test_console.py": FAST,
+    "transport_zmq/test_account.py": FAST,
     "transport_zmq/test_client_codec.py": FAST,
     "transport_zmq/test_codec.py": FAST,
     "transport_zmq/test_golden_frames.py": FAST,

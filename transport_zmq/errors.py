@@ -140,6 +140,17 @@ class InvalidSecret(TransportError):
         super().__init__(f"{source}: {why}")
 
 
+class NoAccountSecret(InvalidSecret):
+    """No secret was given, and the account has nowhere to keep one of its own."""
+
+    def __init__(self, why: str) -> None:
+        super().__init__(
+            "no secret is set, and this account cannot store one",
+            f"{why}; set XDG_STATE_HOME to a folder that it can write to, or QUORATE_SECRET to the output of "
+            "`quorate secret generate`",
+        )
+
+
 class InvalidToken(TransportError):
     """A client's token is missing or damaged. The message never quotes it."""
 
@@ -201,6 +212,17 @@ class NotAdmitted(Unauthorized):
         return cls(node, "", f"{why}, or a token with --token-file or QUORATE_TOKEN ({token})")
 
     @classmethod
+    def account(cls, node: str, file: object) -> NotAdmitted:
+        """Return the error for a client without credentials, whose node does not have this account's secret."""
+        why = (
+            f"it does not have this account's secret, {file}; a member without a secret admits only its own account, "
+            "so run this as that account, or with a token that it prints with quorate token create NAME. Give a token "
+            "with --token-file or QUORATE_TOKEN (in Python: token=, because a client with endpoints does not read "
+            "QUORATE_TOKEN), and keys with --key-file and --server-key"
+        )
+        return cls(node, "", why)
+
+    @classmethod
     def token(cls, node: str, key: str) -> NotAdmitted:
         """Return the error for a node that does not accept the client's token."""
         why = "its token was revoked, or comes from a retired secret; get a new one from quorate token create"
@@ -221,7 +243,8 @@ class NotAdmitted(Unauthorized):
     def replica_secret(cls, node: str, *, has_secret: bool) -> NotAdmitted:
         """Return the error for a replica that hangs up when a command knocks at its peer port."""
         cause = "has another secret" if has_secret else "needs a secret"
-        return cls(node, "", f"it has hung up, probably because it {cause}; set QUORATE_SECRET to the replicas' secret")
+        remedy = "set QUORATE_SECRET to the replicas' secret" + ("" if has_secret else ", or run this as their account")
+        return cls(node, "", f"it has hung up, probably because it {cause}; {remedy}")
 
     @classmethod
     def replica_service(cls, node: str, wanted: str, found: str) -> NotAdmitted:

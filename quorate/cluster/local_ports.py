@@ -6,15 +6,18 @@ from quorate.actors.supervision.node import NodeActor
 from quorate.raft.config import Config
 from quorate.raft.machines.protocols import StateMachine
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.transport_zmq.security import account
+from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.server.client_port import ClientPort
 from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.security import Security
 from quorate.transport_zmq.wire.limits import ClientLimits
 
 ANY_LOOPBACK_PORT = "127.0.0.1:0"
 
 
 class LocalPorts:
-    """Serves clients on the loopback interface.
+    """Serves this account's clients on the loopback interface.
 
     A member keeps its port while it is down, and answers that it is. If the port were closed, another program could
     take it before the member restarts.
@@ -27,7 +30,7 @@ class LocalPorts:
         self.addresses: dict[str, str] = {}
         self._client_limits = ClientLimits.of(config)
         self._session_limits = limits
-        self._network = Network()
+        self._network = Network(Security(None, AllowList(None), account.secrets()))
         self._ports: dict[str, ClientPort] = {}
 
     def serve(self, member: str, actor: NodeActor, machine: StateMachine | None) -> None:

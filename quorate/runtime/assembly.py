@@ -125,7 +125,7 @@ def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitS
     metrics = _metrics(settings, has_metrics)
     bucket = ports.open_bucket() if settings.bucket and ports.open_bucket is not None else None
 
-    keys = MemberKeys(settings)
+    keys = MemberKeys(settings, ports.account_secrets if settings.is_only_on_loopback else None)
     if beginning.is_bootstrapping and (problem := keys.why_not_bootstrap()):
         raise InvalidSecretSetting(problem)
     keys.warn_of_mistake()
@@ -309,6 +309,9 @@ def _start(member: MemberRuntime, site: _Site) -> None:
         "off" if settings.client_listen is None else site.clients.address,
         "off" if member.http is None else member.http.address,
     )
+    security = site.keys.security
+    if security is not None and security.secrets is not None and not settings.has_credentials:
+        logger.info("no secret is set, so only this account is admitted, with the secret in {}", security.secrets.path)
     if site.peers.boards_address:
         logger.info("listening for boards at {} (UDP)", site.peers.boards_address)
 

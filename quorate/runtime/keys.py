@@ -55,19 +55,22 @@ class WatchedFile:
 class MemberKeys:
     """Everything that authenticates a member's connections.
 
+    Args:
+        default: returns the secret to use if the settings have neither credentials nor `insecure-bind`.
+
     Raises:
         KeyFileError: a file cannot be used, or a board in the settings has no key.
-        InvalidSecret: the secret file has no valid secret.
+        InvalidSecret: the secret file has no valid secret, or `default` has none.
 
     Attributes:
         security: None if nothing is encrypted.
         boards: the keys shared with boards; None if there are none.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, default: Callable[[], Secrets] | None = None) -> None:
         paths = (settings.board_keys, settings.allow_list, settings.secret_file)
         self._watched = {path: WatchedFile(path) for path in paths if path is not None}
-        self.security = _security(settings)
+        self.security = _security(settings, default)
         self.boards = _board_keys(settings)
         self._reloads = 0
         self._listeners: tuple[Callable[[], None], ...] = ()
@@ -146,11 +149,13 @@ class MemberKeys:
         return True
 
 
-def _security(settings: Settings) -> Security | None:
+def _security(settings: Settings, default: Callable[[], Secrets] | None) -> Security | None:
     secrets = settings.secret if settings.secret_file is None else Secrets.load(settings.secret_file)
     keys = None if settings.key_file is None else KeyPair.load(settings.key_file)
     if keys is None and secrets is None:
-        return None
+        if default is None or settings.insecure_bind:
+            return None
+        secrets = default()
     allow_list = AllowList(settings.allow_list)
     if keys is not None and not settings.is_guest and keys.public not in allow_list.keys_of(settings.name, PEER):
         logger.warning(

@@ -483,7 +483,7 @@ OPTIONS = (
         "",
         "FILE",
         "File with the secret that all members share, from quorate secret generate; reloaded when it changes. "
-        "Or put the secret itself in QUORATE_SECRET. Without a secret or --key-file nothing is encrypted.",
+        "Or put the secret itself in QUORATE_SECRET. By default, a member on the loopback admits only its own account.",
     ),
     Option(
         "key-file",
@@ -504,7 +504,7 @@ OPTIONS = (
         flag,
         "false",
         "",
-        "Accept connections from other machines even without keys: "
+        "Without a secret or keys, admit other accounts and other machines too, unencrypted: "
         "anyone who reaches the ports can read and change everything.",
     ),
     Option(

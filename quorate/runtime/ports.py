@@ -28,6 +28,7 @@ from quorate.raft.machines.sessions import SessionMachine
 from quorate.raft.membership import Configuration
 from quorate.raft.storage.identity import Identity
 from quorate.transport_zmq.security.board_keys import BoardKeys
+from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.calls import Part
 from quorate.transport_zmq.wire.frame import Header
@@ -264,6 +265,7 @@ class Ports:
         watch_loop: starts a watchdog that reports when the loop is blocked.
         observer: gets the node's events before any part of the member does.
         open_bucket: returns the store at the `bucket` setting, without a request; called only if that is set.
+        account_secrets: returns the secret for loopback ports that were given none; None if there are no real ports.
     """
 
     loop: Loop
@@ -280,4 +282,5 @@ class Ports:
     watch_loop: Callable[[], LoopWatch] | None = None
     observer: Observer | None = None
     open_bucket: Callable[[], Bucket] | None = None
+    account_secrets: Callable[[], Secrets] | None = None
     resolver: Resolver = field(default_factory=SystemResolver)

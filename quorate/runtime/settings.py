@@ -180,6 +180,17 @@ class Settings:
         return self.handover_timeout_s + last_stop_s
 
     @property
+    def has_credentials(self) -> bool:
+        """Whether a secret or a key is set."""
+        return any(each is not None for each in (self.secret, self.secret_file, self.key_file))
+
+    @property
+    def is_only_on_loopback(self) -> bool:
+        """Whether the member has a port for peers or clients, and no other machine can reach either."""
+        ports = [each for each in (None if self.is_dev else self.listen, self.client_listen) if each is not None]
+        return bool(ports) and all(each.is_loopback for each in ports)
+
+    @property
     def seats(self) -> int:
         """The number of voters that the cluster is meant to have."""
         return self.replicas or len(self.peers)

@@ -33,6 +33,7 @@ from quorate.raft.membership import Configuration
 from quorate.raft.storage.identity import Identity
 from quorate.raft.storage.log import SEGMENT_BYTES, segment_bytes_for
 from quorate.transport_zmq.peers.transport import PeerTransport
+from quorate.transport_zmq.security import account
 from quorate.transport_zmq.security.board_keys import BoardKeys
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.limits import Limits
@@ -67,6 +68,7 @@ def system_ports(settings: Settings) -> Ports:
         connect=partial(_connect, settings),
         new_machine=partial(_new_machine, settings),
         open_bucket=partial(_open_bucket, settings),
+        account_secrets=account.secrets,
         # Dev mode has no election to lose, and a host's imports hold the GIL at every reload.
         watch_loop=lambda: LoopWatch(GilWatch() if settings.is_embedded and not settings.is_dev else None),
     )
@@ -82,7 +84,8 @@ class DataDirectory:
     def identity(self) -> Identity | None:
         stored = identity_of(self._path)
         if stored is None:
-            check_may_begin(self._path, besides=self._settings.files)
+            # A service's data directory is often its home too.
+            check_may_begin(self._path, besides=[*self._settings.files, *account.possible_files()])
         return stored
 
     def disk(self, first: Configuration | None, is_witness: bool, fsyncs: Histogram | None) -> DirectoryStorage:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 from contextlib import suppress
 from pathlib import Path
@@ -13,6 +12,7 @@ from quorate.actors.runtime.native_threads import original
 from quorate.actors.storage.ownership import identity_of
 from quorate.raft.membership import MAX_ID_LENGTH
 from quorate.raft.storage.errors import StorageError
+from quorate.system import accounts
 from quorate.transport_zmq.sockets.address import Address, look_up
 
 _ANY_PORT = 9
@@ -20,8 +20,7 @@ _ANY_PORT = 9
 
 def data_directory(service: Address) -> Path:
     """Return the default directory. Each service has its own, since processes that share one share a member."""
-    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
-    return Path(state, "quorate", f"{service.host}-{service.port}")
+    return accounts.state_folder() / f"{service.host}-{service.port}"
 
 
 def member_name(directory: Path) -> str:

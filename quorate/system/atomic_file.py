@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -45,6 +46,29 @@ def replacing(path: Path, *, private: bool = False, durable: bool = True) -> Ite
     if durable:
         with suppress(PermissionError):  # a directory may be writable, but not readable
             files.sync_directory(path.parent)
+
+
+def create_private(path: Path, text: str) -> None:
+    """Durably create a file that only its owner can read. It appears whole, and never replaces another.
+
+    Raises:
+        FileExistsError: the path exists, or another process was faster.
+        OSError: the file cannot be written.
+    """
+    part = path.parent / files.part_name()
+    try:
+        with open(part, "x", encoding="utf-8", newline="\n", opener=partial(os.open, mode=0o600)) as stream:
+            stream.write(text)
+            stream.flush()
+            files.sync_all(stream.fileno())
+        if sys.platform == "win32":
+            os.rename(part, path)  # which replaces nothing there
+        else:
+            os.link(part, path)
+    finally:
+        with suppress(OSError):
+            part.unlink()
+    files.sync_directory(path.parent)
 
 
 def check_replaceable(path: Path) -> None:

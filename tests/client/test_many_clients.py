@@ -14,6 +14,7 @@ from quorate.transport_zmq.sockets.client_connection import ClientConnection
 from quorate.transport_zmq.sockets.connection import RECONNECT_MS, Route
 from quorate.transport_zmq.sockets.network import Network
 from quorate.transport_zmq.wire.rows import BATCH_ITEMS
+from tests.support.keyring import AccountRing
 from tests.support.nodes import configuration_of, put
 from tests.support.served import ServedNode, cluster, endpoints_of, leading
 from tests.support.waiting import until
@@ -48,7 +49,7 @@ def test_status_poll_starts_no_leader_search_while_a_member_is_down(closing, tmp
 
 
 def test_many_concurrent_clients_are_served_over_one_connection_each(closing, tmp_path):
-    nodes = cluster(closing, tmp_path)
+    nodes = cluster(closing, tmp_path, ring=AccountRing())
     put(nodes, b"k", b"v")
     leader = leading(nodes)
     members = len(nodes) - 1

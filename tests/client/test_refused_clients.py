@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from quorate import Client, Unauthorized
+from quorate import Client, LocalCluster, Unauthorized
 from quorate.actors.errors import Unavailable
 from quorate.raft.errors import InvalidConfig, OutcomeUnknown
 from quorate.transport_zmq.errors import NotAdmitted
@@ -14,7 +14,7 @@ from quorate.transport_zmq.sockets import connection
 from tests.support.children import PIPE, Child
 from tests.support.daemons import CHECKOUT, CLEAN_ENV, free_ports
 from tests.support.keyring import Keyring
-from tests.support.served import cluster, endpoints_of
+from tests.support.served import cluster, endpoints_of, other_cluster
 from tests.support.timeouts import Stopwatch
 from tests.support.waiting import T, until
 
@@ -72,7 +72,19 @@ def test_client_is_told_that_its_key_is_not_in_the_allow_list(node, ring, closin
 def test_client_without_keys_is_told_that_keys_are_required(node, closing):
     told = refusal_of(Client(node.port.address), closing)
 
-    assert "it accepts only clients with keys; give --key-file and --server-key" in told
+    assert "Give a token with --token-file" in told and "keys with --key-file and --server-key" in told
+
+
+def test_client_without_keys_does_not_take_an_open_port_for_its_member(tmp_path, closing):
+    with LocalCluster(1, listen=True) as local:
+        address = local.endpoints
+        client = closing(Client(address))
+        client.put("key", "private", timeout=T)
+    impostor = other_cluster(address, "n1", tmp_path, closing)
+
+    with pytest.raises(NotAdmitted):
+        client.get("key", T)
+    assert not impostor.statistics.client_requests
 
 
 def test_client_with_keys_is_told_that_the_node_has_no_keys(plain_node, ring, closing):

@@ -161,7 +161,7 @@ def test_sighup_during_imports_does_not_stop_the_daemon(tmp_path, slow_imports):
         assert started.stdout.readline() == "it imports\n"
         daemon.signal(signal.SIGHUP)
         started.stdin.close()
-        until(lambda: "there is no allow-list to reload" in daemon.logged or not daemon.runs, "was SIGHUP heard")
+        until(lambda: "there is no file to reload" in daemon.logged or not daemon.runs, "was SIGHUP heard")
         assert daemon.stop() == 0
 
 

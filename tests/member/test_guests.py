@@ -278,7 +278,7 @@ def test_fixture_gives_a_guest_a_new_cluster_for_each_test(kind):
 def test_member_admits_a_guest_that_sends_the_golden_frames(start):
     golden = json.loads((CHECKOUT / "tests/golden/guest_1.json").read_text())
     frames = {name: bytes.fromhex(text) for name, text in golden["frames"].items()}
-    (member,) = start(1)
+    (member,) = start(1, insecure_bind=True)
     host, port = Address.parse(peers_of(member)["n1"])
 
     with zmq.Context() as context, context.socket(zmq.PUSH) as knocker, context.socket(zmq.DEALER) as guest:

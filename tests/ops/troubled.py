@@ -10,6 +10,7 @@ import zmq
 from quorate import Client
 from quorate.actors.errors import Unavailable
 from quorate.raft.errors import OutcomeUnknown, TransferFailed, TransferRefused
+from quorate.transport_zmq.security import account
 from tests.faults.disks import Disk, build
 from tests.support.daemon_cluster import trio
 from tests.support.daemons import leader_of
@@ -123,7 +124,8 @@ class TroubledCluster:
     @contextmanager
     def strangers(self, id):
         """Somebody sends nonsense to a member."""
-        stranger = UnknownPeer(self._member(id).client_address, kind=zmq.DEALER)
+        (keys,) = account.secrets().member_keys.values()
+        stranger = UnknownPeer(self._member(id).address, keys, keys.public)
 
         def send():
             while True:

@@ -123,5 +123,6 @@ def test_backend():
     require_patroni()
     cases = Path(__file__).with_name("backend_cases.py")
     command = [BIN / "python", "-m", "pytest", "--noconftest", "-p", "no:cacheprovider", cases]
-    result = timeouts.run(command, 180, {"PATH": os.defpath, "PYTHONPATH": str(CHECKOUT)}, cwd=CHECKOUT)
+    variables = {"PATH": os.defpath, "PYTHONPATH": str(CHECKOUT), "XDG_STATE_HOME": os.environ["XDG_STATE_HOME"]}
+    result = timeouts.run(command, 180, variables, cwd=CHECKOUT)
     assert result.returncode == 0, result.stdout + result.stderr

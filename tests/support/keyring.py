@@ -1,8 +1,16 @@
 """Keys for a test's members, and the allow-list that all of them share."""
 
+from quorate.transport_zmq.security import account
 from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.security.keys import KeyPair
 from quorate.transport_zmq.sockets.security import Security
+
+
+class AccountRing:
+    """Gives every node the account's secret, as a member without credentials has it."""
+
+    def security(self, name):
+        return Security(None, AllowList(None), account.secrets())
 
 
 class Keyring:

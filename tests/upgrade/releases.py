@@ -55,7 +55,8 @@ class Program(NamedTuple):
     @property
     def launch(self):
         """What `Daemon.start` and `quorate` take."""
-        environment = {"PYTHONPATH": self.modules, **dict(self.variables)}
+        # Without a secret, this version meets an earlier one only with insecure-bind, as the changelog says.
+        environment = {"PYTHONPATH": self.modules, "QUORATE_INSECURE_BIND": "true", **dict(self.variables)}
         return {"python": self.python, "program": self.main, "environment": environment, "folder": self.folder}
 
     def run(self, *arguments):

@@ -109,7 +109,7 @@ def test_old_member_that_returns_to_an_upgraded_cluster_is_refused_until_it_is_u
 @EXTENDED
 @pytest.mark.parametrize("commit", TOO_OLD)
 def test_old_client_is_served_since_it_greets_like_one_of_0_4(commit, tmp_path, closing):
-    member = ready(closing(bootstrapper(tmp_path)).start())
+    member = ready(closing(bootstrapper(tmp_path)).start(**TODAYS.launch))
 
     with User(released(commit), member.client_address, "store") as old:
         old.fill()

@@ -138,6 +138,10 @@ class Token:
         return cls(name, role, keys)
 
 
+ANONYMOUS = Token("(anonymous)", CLIENT, [])
+"""Given in place of a token, this makes a client connect without keys, and not even with its account's secret."""
+
+
 class TokenGrant(Grant):
     """The permissions of a token, which an entry in the log can revoke."""
 

@@ -46,7 +46,8 @@ class ClientConnection(Connection):
         on_close: Callable[[], None],
         on_refusal: Callable[[NotAdmitted], None],
     ) -> None:
-        security = network.security
+        security = None if route.server_key is None else network.security
+        self._account_file = None if security is None else security.account_file
         self._key = None if security is None else security.keys_for(route.server_key or "").public
         self._token = None if security is None else security.token
         self._breaks = 0
@@ -90,12 +91,24 @@ class ClientConnection(Connection):
             self.is_opening = False  # the node has the expected key, so there is no point in trying another
             self._on_refusal((NotAdmitted.key if self._token is None else NotAdmitted.token)(node, self._key))
         elif event == PROTOCOL_ERROR and value == zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH:
-            plain = NotAdmitted.plain if self._token is None else NotAdmitted.secret
-            self._on_refusal(NotAdmitted.no_keys(node) if self._key is None else plain(node))
+            if not self.may_switch_mechanism():
+                self._on_refusal(self._mismatch(node, NotAdmitted.plain))
         elif self._key is not None and value in DISCONNECT_ERRNOS:  # a timeout would say nothing about keys
             self._breaks += 1  # a node with an unexpected key just hangs up
-            if self._breaks >= MAX_ABORTED_HANDSHAKES and not self.has_untried_keys():
-                self._on_refusal((NotAdmitted.server_key if self._token is None else NotAdmitted.secret)(node))
+            if (
+                self._breaks >= MAX_ABORTED_HANDSHAKES
+                and not self.has_untried_keys()
+                and not self.may_switch_mechanism()
+            ):
+                self._on_refusal(self._mismatch(node, NotAdmitted.server_key))
+
+    def _mismatch(self, node: str, of_key_file: Callable[[str], NotAdmitted]) -> NotAdmitted:
+        """Return the error for a node that lacks the key that this client expects."""
+        if self._key is None:
+            return NotAdmitted.no_keys(node)
+        if self._account_file is not None:
+            return NotAdmitted.account(node, self._account_file)
+        return of_key_file(node) if self._token is None else NotAdmitted.secret(node)
 
     def _on_ready(self) -> bool:
         more = self._take()

@@ -62,6 +62,7 @@ class Connection:
         is_opening: whether TCP is connected and the handshake is in progress.
         on_failed_handshake: called when the peer hangs up during a handshake, as it does if it has another key.
         has_untried_keys: returns whether the peer may have a key other than this route's, which has not failed yet.
+        may_switch_mechanism: returns whether the next attempt may turn CURVE on or off, so a failure is no refusal.
     """
 
     KIND = zmq.PUSH
@@ -83,6 +84,7 @@ class Connection:
         self.is_opening = False
         self.on_failed_handshake: Callable[[], None] = lambda: None
         self.has_untried_keys: Callable[[], bool] = lambda: False
+        self.may_switch_mechanism: Callable[[], bool] = lambda: False
         self._queue: deque[bytes] = deque()
         self._queued_bytes = 0
         self._queue_bytes = queue_bytes
@@ -108,8 +110,8 @@ class Connection:
         ):
             socket.set(option, value)
         self._prepare()
-        if network.security is not None:
-            assert route.server_key is not None, "with CURVE a route has a key"
+        assert route.server_key is not None or not network.has_credentials, "with CURVE a route has a key"
+        if network.security is not None and route.server_key is not None:
             network.security.connect(socket, route.server_key)
         self._watcher = Watcher(socket, zmq.POLLOUT, self._on_ready, network.loop)
         self._watchdog = Watchdog(silence_ms, network.loop)

@@ -64,6 +64,11 @@ class Network:
             self._authenticator = Authenticator(self.context, security, self.statistics, loop)
 
     @property
+    def has_credentials(self) -> bool:
+        """Whether a client was given keys, a token or a secret, and so connects only to nodes that have keys."""
+        return self.security is not None and self.security.account_file is None
+
+    @property
     def context(self) -> zmq.Context[zmq.Socket[bytes]]:
         """ZeroMQ's context. A node whose peers are not reached through sockets never creates one."""
         if self._context is None:
@@ -76,7 +81,11 @@ class Network:
         Raises:
             InsecureBind: there are no keys, and other machines could reach the address.
         """
-        if self.security is not None or address.is_loopback:
+        if self.security is not None:
+            return
+        if address.is_loopback:
+            if self._insecure_bind:
+                logger.warning("INSECURE: {} has no keys, so every account on this host can use it", address)
             return
         if not self._insecure_bind:
             raise InsecureBind(str(address))

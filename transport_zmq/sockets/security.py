@@ -11,6 +11,8 @@ but grants it nothing until it has presented a credential (see `security/tokens.
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import zmq
 from zmq.utils import z85
 
@@ -41,18 +43,27 @@ class Security:
         keys: the key pair from a key file; None to use the keys of `secrets` or `token`.
         secrets: the secrets that a member shares with the other members.
         token: a client's token.
+        account_file: set if a client was given no credentials, and uses its account's secret from this file. It may
+            then also connect to nodes without keys.
 
     Attributes:
         verifier: verifies tokens; None without `secrets`.
     """
 
     def __init__(
-        self, keys: KeyPair | None, allow_list: AllowList, secrets: Secrets | None = None, token: Token | None = None
+        self,
+        keys: KeyPair | None,
+        allow_list: AllowList,
+        secrets: Secrets | None = None,
+        token: Token | None = None,
+        *,
+        account_file: Path | None = None,
     ) -> None:
         self._keys = keys
         self.allow_list = allow_list
         self.secrets = secrets
         self.token = token
+        self.account_file = account_file
         self.verifier = None if secrets is None else TokenVerifier(secrets)
 
     @property

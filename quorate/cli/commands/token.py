@@ -11,11 +11,12 @@ from quorate.cli.options import PathType
 from quorate.client import environment
 from quorate.raft.errors import InvalidConfig
 from quorate.transport_zmq.errors import TransportError
+from quorate.transport_zmq.security import account
 from quorate.transport_zmq.security.allow_list import CLIENT
 from quorate.transport_zmq.security.secret import Secrets
 from quorate.transport_zmq.security.tokens import TOKEN_ROLES, Token
 
-from .asking import asks, fail, tell
+from .asking import asks, complain, fail, tell
 
 if TYPE_CHECKING:
     from quorate.client.client import Client
@@ -69,7 +70,8 @@ def create(name: str, role: str, secret_file: Path | None, as_json: bool) -> Non
     try:
         secrets = environment.secrets() if secret_file is None else Secrets.load(secret_file)
         if secrets is None:
-            raise click.UsageError("a token is derived from the members' secret; set QUORATE_SECRET or --secret-file")
+            secrets = account.secrets()
+            complain(f"no secret is set, so this token is for this account's members that have none ({secrets.path})")
         token = Token.create(secrets, name, role).encode()
     except (TransportError, InvalidConfig) as error:
         fail(error, as_json)

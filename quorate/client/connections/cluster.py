@@ -24,8 +24,10 @@ from quorate.raft.errors import NotLeader, RaftError, ReadFailed
 from quorate.raft.membership import MAX_MEMBERS
 from quorate.transport_zmq.errors import AnotherCluster, ClientClosed, InvalidAddress, NotAdmitted, NotConnected
 from quorate.transport_zmq.security.allow_list import READER, AllowList
+from quorate.transport_zmq.security.tokens import ANONYMOUS
 from quorate.transport_zmq.sockets.address import Address, Resolve
 from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.optional_keys import account_security
 from quorate.transport_zmq.sockets.security import Security
 
 from .member_list import Discovery
@@ -67,8 +69,12 @@ class ClusterConnections(RemoteLinks):
         endpoints, machine, keys, server_keys, _, token, _ = settings
         ways = [(Address.parse(each), server_keys[index : index + 1]) for index, each in enumerate(endpoints)]
         super().__init__(loop, None if machine is None else machine())  # before the network, because it may raise
-        if keys is not None or token is not None:
+        if token is ANONYMOUS:
+            token = None
+        elif keys is not None or token is not None:
             security = Security(keys, AllowList(None), token=token)
+        elif security is None and any(address.is_loopback for address, _ in ways):
+            security = account_security()
         self._network = Network(security, resolve=resolve, loop=loop)
         self._now_s = loop.now_s
         self._cluster = 0
@@ -197,7 +203,7 @@ class ClusterConnections(RemoteLinks):
             return False
         if self.closed or any(node.member == member and node.is_healthy for node in self._nodes):
             return True
-        if self._network.security is not None and not contact.keys:
+        if self._network.has_credentials and not contact.keys:
             return True  # a later report may contain the keys
         try:
             address = Address.parse(contact.address)

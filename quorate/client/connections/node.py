@@ -36,6 +36,7 @@ from quorate.transport_zmq.sockets.channel import Channel
 from quorate.transport_zmq.sockets.client_connection import ANSWER_BYTES, ClientConnection
 from quorate.transport_zmq.sockets.connection import Connection, Route
 from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.optional_keys import OptionalKeysChannel
 from quorate.transport_zmq.wire.client_answers import encode_changes, error_in, reply_in, value_in
 from quorate.transport_zmq.wire.client_codec import (
     ANSWERS,
@@ -457,7 +458,13 @@ class NodeConnection:
 
     def _open_channel(self) -> Carrier:
         network = self._network
-        return Channel(self.address, network.resolve, self._server_keys, self._connect, network.loop)
+        kind: type[Channel] = Channel
+        if self._token is not None and not network.has_credentials and self._keys == [None]:
+            if self.address.is_loopback:
+                kind = OptionalKeysChannel
+            else:
+                self._token = None  # elsewhere, only a member that others report with keys gets the account's
+        return kind(self.address, network.resolve, self._server_keys, self._connect, network.loop)
 
     def _server_keys(self) -> list[str | None]:
         return self._keys if self._token is None else [*self._token.server_keys]

@@ -19,10 +19,12 @@ from quorate.raft.errors import RaftError
 from quorate.transport_zmq.errors import NotAdmitted, NotConnected
 from quorate.transport_zmq.security.allow_list import AllowList
 from quorate.transport_zmq.security.secret import Secrets
+from quorate.transport_zmq.security.tokens import ANONYMOUS
 from quorate.transport_zmq.sockets.address import Address, Resolve
 from quorate.transport_zmq.sockets.connection import Connection, Route
 from quorate.transport_zmq.sockets.knock import Knock, KnockingConnection, guest_address
 from quorate.transport_zmq.sockets.network import Network
+from quorate.transport_zmq.sockets.optional_keys import account_security
 from quorate.transport_zmq.sockets.security import Security
 from quorate.transport_zmq.wire.client_codec import MANAGE, STATUS
 
@@ -42,8 +44,8 @@ MAX_HANG_UPS = 2  # one proves nothing, since a port that closes hangs up too
 
 
 def security_of(secrets: Secrets | None) -> Security | None:
-    """Return the keys of a member with these secrets."""
-    return None if secrets is None else Security(None, AllowList(None), secrets)
+    """Return the keys of a member with these secrets, or else with this account's."""
+    return account_security(as_member=True) if secrets is None else Security(None, AllowList(None), secrets)
 
 
 class ReplicaConnection(NodeConnection):
@@ -68,7 +70,8 @@ class ReplicaConnection(NodeConnection):
         self._doubt = doubt
         self._knock = Knock.UNANSWERED
         self._hang_ups = 0
-        keys = [] if network.security is None else network.security.shared_keys
+        security = network.security if network.has_credentials or address.is_loopback else None
+        keys = [] if security is None else security.shared_keys
         super().__init__(network, address, keys, cluster, on_change)
 
     @property
@@ -107,6 +110,10 @@ class ReplicaConnection(NodeConnection):
         self._ask(MANAGE, [request], timeout_s, [reply])
         self._flush_later()
 
+    def _server_keys(self) -> list[str | None]:
+        keys = super()._server_keys()
+        return keys if self._network.has_credentials or None in keys else [*keys, None]  # it may have insecure-bind
+
     def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
         def changed() -> None:
             on_change()
@@ -119,7 +126,7 @@ class ReplicaConnection(NodeConnection):
         self._knock = outcome
         self._hang_ups = self._hang_ups + 1 if outcome is Knock.HUNG_UP else 0
         if self._hang_ups >= MAX_HANG_UPS:
-            self._refuse(NotAdmitted.replica_secret(self.endpoint, has_secret=self._network.security is not None))
+            self._refuse(NotAdmitted.replica_secret(self.endpoint, has_secret=self._network.has_credentials))
         else:
             self.refusal = None
             self._on_change()
@@ -147,7 +154,8 @@ class ReplicaConnections(ClusterConnections):
         self._survey_alarm = Alarm(SURVEY_S, self._review, loop)
         self._doubt = "the replicas have not answered yet"
         plain = settings._replace(endpoints=[], token=None)
-        super().__init__(plain, loop, resolve, discovery, security_of(settings.service.secrets))
+        security = None if settings.token is ANONYMOUS else security_of(settings.service.secrets)
+        super().__init__(plain, loop, resolve, discovery, security)
         self._stop_looking = loop.spawn(self._keep_looking)
 
     def members(self) -> tuple[str, ...]:

@@ -69,7 +69,7 @@ class MaelstromMember:
 
         addresses = {id: id for id in members}  # Maelstrom routes by id
         settings = replace(settings, peers=addresses, client_listen=None, http=None)
-        ports = replace(system_ports(settings), connect=connect)
+        ports = replace(system_ports(settings), connect=connect, account_secrets=None)
         if not durable:
             ports = replace(ports, directory=_NoDirectory())
         self._member = assemble(settings, ports, on_down, log)

@@ -23,6 +23,7 @@ from quorate.runtime.keys import MemberKeys
 from quorate.runtime.settings import Settings
 from quorate.system.paths import is_dir
 from quorate.transport_zmq.errors import InvalidSecret, KeyFileError
+from quorate.transport_zmq.security import account
 from quorate.transport_zmq.security.allow_list import PEER
 from quorate.transport_zmq.sockets.address import Address
 from quorate.transport_zmq.sockets.client_connection import ClientConnection
@@ -165,8 +166,9 @@ class SystemDialer:
             raise NotReached(str(error)) from None
 
     async def dial(self, address: Address, timeout_s: float) -> Pipe:
+        default = account.secrets if address.is_loopback else None
         try:
-            security = MemberKeys(self._settings).security  # each time, since the secret may have been rotated
+            security = MemberKeys(self._settings, default).security  # each time, since the secret may have been rotated
         except (KeyFileError, InvalidSecret) as error:
             raise NotReached(str(error)) from None
         with ExitStack() as resources:
@@ -179,6 +181,11 @@ class SystemDialer:
                         return await _connect(network, guest_address(address), key, timeout_s, resources)
         if security is None:
             raise NotReached("it has hung up, probably because it needs a secret; set QUORATE_SECRET")
+        if not self._settings.has_credentials:
+            raise NotReached(
+                "it has hung up, probably because it does not have this account's secret; run this guest as the "
+                "members' account, or set QUORATE_SECRET or QUORATE_INSECURE_BIND as they do"
+            )
         raise NotReached("it has hung up, probably because it has another secret; give this guest the members' secret")
 
 
