@@ -19,9 +19,10 @@ from quorate.actors.log import logger
 from quorate.actors.shared_limit import SharedLimit
 from quorate.raft.errors import NoEffect
 from quorate.runtime.http_port.host_names import HostNames, name_in
+from quorate.transport_zmq.errors import NotAdmitted
 
 from .capacity import PIECE_BYTES, RESERVE, Memory
-from .clients import ClientPool
+from .clients import OTHER_ACCOUNT, ClientPool, PooledClient
 from .limits import Limits
 from .problems import Problem, overloaded
 
@@ -30,6 +31,9 @@ ADMIT = "admit"
 
 ABORT = "abort"
 """Key in a request's state, for a function that closes its connection at once."""
+
+IS_OWN_ACCOUNT = "is_own_account"
+"""Key in a request's state, for a function that returns whether the caller runs as the gateway's account."""
 
 IS_HEAD = "quorate.is_head"
 """Key that marks the scope of a HEAD request. The routes see such a request as a GET."""
@@ -43,6 +47,10 @@ VALUE_PATH = "/v1/kv/"  # bodies sent here are values, which are never parsed
 PARSED_BYTES = 4
 
 _SEND_TOKEN = "no bearer token; send the header Authorization: Bearer TOKEN, with a token from `quorate token create`"
+_ONLY_OWN_ACCOUNT = (
+    f"{_SEND_TOKEN}. Only the gateway's own account needs none, on Linux; to admit every local user, start the gateway "
+    "with a token in QUORATE_TOKEN"
+)
 
 
 class Admission:
@@ -50,13 +58,18 @@ class Admission:
 
     Args:
         requires_token: whether to reject a request without a token. Otherwise it gets the gateway's own client.
+        has_credentials: whether that client was given a token or a key, to lend to every caller. If not, it has at most
+            its account's secret, which is not for other accounts.
     """
 
-    def __init__(self, app: ASGIApp, clients: ClientPool, limits: Limits, *, requires_token: bool) -> None:
+    def __init__(
+        self, app: ASGIApp, clients: ClientPool, limits: Limits, *, requires_token: bool, has_credentials: bool
+    ) -> None:
         self._app = app
         self._clients = clients
         self._limits = limits
         self._requires_token = requires_token
+        self._has_credentials = has_credentials
         self._store_limits = replace(limits, json_values=limits.store_json_values)
         self._streams = SharedLimit(limits.streams, RESERVE)
         self._memory = Memory(limits.all_body_bytes, limits.resident_bytes)
@@ -65,8 +78,8 @@ class Admission:
         headers = dict(scope["headers"])
         is_stream = scope["path"].startswith(STREAM_PATH)
         try:
-            token = self._token(headers)
-            pooled = await self._clients.acquire(token, for_stream=is_stream)
+            token = self._token(scope, headers)
+            pooled = await self._acquire(token, is_stream)
         except (Problem, NoEffect) as error:
             await Problem.of(error).response()(scope, receive, send)
             return
@@ -96,10 +109,18 @@ class Admission:
                 self._streams.add(token, -1)
             self._clients.release(pooled)
 
-    def _token(self, headers: dict[bytes, bytes]) -> bytes | None:
+    async def _acquire(self, token: bytes | None, is_stream: bool) -> PooledClient:
+        try:
+            return await self._clients.acquire(token, for_stream=is_stream)
+        except NotAdmitted:
+            if token == OTHER_ACCOUNT:
+                raise Problem(401, "unauthenticated", _ONLY_OWN_ACCOUNT) from None
+            raise
+
+    def _token(self, scope: Scope, headers: dict[bytes, bytes]) -> bytes | None:
         authorization = headers.get(b"authorization")
         if authorization is None and not self._requires_token:
-            return None
+            return None if self._has_credentials or scope["state"][IS_OWN_ACCOUNT]() else OTHER_ACCOUNT
         scheme, _, token = (authorization or b"").partition(b" ")
         if scheme.lower() != b"bearer":
             raise Problem(401, "unauthenticated", _SEND_TOKEN)

@@ -16,7 +16,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.client.async_client import AsyncClient
 from quorate.transport_zmq.errors import AnotherCluster, NotAdmitted
-from quorate.transport_zmq.security.tokens import Token
+from quorate.transport_zmq.security.tokens import ANONYMOUS, Token
 
 from .limits import Limits
 from .problems import overloaded
@@ -28,6 +28,9 @@ LANE_POLL_S = 0.1
 
 Connect = Callable[[Token | None], AsyncClient]
 """Creates a client with a caller's token or, given None, with the gateway's own credentials."""
+
+OTHER_ACCOUNT = b"\n"  # which no header can hold
+"""Stands for the token of a caller who has none and may not use the gateway's. Only an open cluster accepts it."""
 
 _BUSY = "the gateway is checking too many new tokens; try again"
 
@@ -90,7 +93,7 @@ class ClientPool:
             return await self._use(pooled)
         if token is None:
             return await self._use(self._open(key, None, None))
-        parsed = Token.parse(token.decode("latin-1"), "Authorization")
+        parsed = ANONYMOUS if token == OTHER_ACCOUNT else Token.parse(token.decode("latin-1"), "Authorization")
         lane = self._lane_of(parsed)
         # The limit on connections does not bound these requests: one keeps waiting, and holds the start of its body in
         # memory, even after its connection is closed.

@@ -21,8 +21,9 @@ from uvicorn.server import ServerState
 
 from quorate.actors.log import logger
 from quorate.actors.shared_limit import SharedLimit
+from quorate.system import accounts
 
-from .admission import ABORT, ADMIT
+from .admission import ABORT, ADMIT, IS_OWN_ACCOUNT
 from .backlog import Backlog
 from .capacity import PIECE_BYTES, RESERVE
 from .limits import Limits
@@ -148,7 +149,13 @@ class Connection(HttpToolsProtocol):
     """One HTTP connection, which serves one request at a time."""
 
     def __init__(self, listener: Listener, config: Config, state: ServerState) -> None:
-        super().__init__(config, state, {ADMIT: lambda token: listener.admit(self, token), ABORT: self.abort})
+        hooks = {
+            ADMIT: lambda token: listener.admit(self, token),
+            ABORT: self.abort,
+            IS_OWN_ACCOUNT: self._is_own_account,
+        }
+        super().__init__(config, state, hooks)
+        self._was_own_account = False
         self._listener = listener
         self._limits = listener.limits
         self._opening: asyncio.Task[object] | None = None
@@ -179,6 +186,12 @@ class Connection(HttpToolsProtocol):
         if self in self.connections:
             self._disconnect_application()
             self.transport.abort()
+
+    def _is_own_account(self) -> bool:
+        if not self._was_own_account and self.client is not None and self.server is not None:
+            host, port = self.server
+            self._was_own_account = accounts.is_own_connection(self.client, (host, port or 0))
+        return self._was_own_account
 
     def expire(self, now_s: float) -> None:
         """Close the connection if the client has missed a deadline. An incomplete request first gets status 408."""

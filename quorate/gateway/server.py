@@ -87,6 +87,7 @@ class Settings:
 
     Attributes:
         timeout_s: how long each call to the cluster may take.
+        requires_token, has_credentials: see `Admission`.
         hosts, origins: see `OriginGuard`.
     """
 
@@ -95,6 +96,7 @@ class Settings:
     timeout_s: float
     certificate: Certificate | None
     requires_token: bool
+    has_credentials: bool
     hosts: Sequence[str]
     origins: Sequence[str]
 
@@ -143,7 +145,13 @@ class _Server(uvicorn.Server):
         self._clients = ClientPool(settings.connect, limits, settings.timeout_s)
         routes = create_app(None, timeout=settings.timeout_s, requires_token=settings.requires_token)
         self._app_state = routes.state
-        admission = Admission(routes, self._clients, limits, requires_token=settings.requires_token)
+        admission = Admission(
+            routes,
+            self._clients,
+            limits,
+            requires_token=settings.requires_token,
+            has_credentials=settings.has_credentials,
+        )
         config = uvicorn.Config(
             OriginGuard(admission, [*settings.hosts, settings.listen.host], settings.origins),
             http=Connection,

@@ -2,6 +2,7 @@
 
 import asyncio
 import signal
+import socket
 import ssl
 import subprocess
 from contextlib import ExitStack, suppress
@@ -18,10 +19,12 @@ from quorate.gateway.feeds import MAX_COPIES
 from quorate.gateway.limits import Limits
 from quorate.gateway.problems import Problem
 from quorate.gateway.server import Certificate
+from quorate.transport_zmq.security import account
 from quorate.transport_zmq.security.secret import Secrets, generate
 from quorate.transport_zmq.security.tokens import Token
 from tests.gateway.served import Gateway, T, connect, one_member, problem
 from tests.gateway.wire import dial, head, read_response, read_to_end
+from tests.support.accounts import as_other_account
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
 
@@ -164,8 +167,37 @@ def test_load_balancer_needs_no_token_and_no_known_host(https):
     assert https.get("/livez", headers={"Host": "balancer.example"}).status_code == 200
 
 
-def test_cluster_without_a_secret_accepts_no_token(http):
+def test_cluster_without_a_secret_accepts_no_token_of_another(http):
     assert problem(http.get("/v1/health", headers=bearer(token("web")))) == UNAUTHENTICATED
+
+
+@pytest.mark.linux
+@pytest.mark.extended
+def test_gateway_of_an_open_cluster_admits_other_accounts(tmp_path):
+    with one_member(tmp_path, "--insecure-bind") as member, Gateway(tmp_path, member.client_address) as gateway:
+        assert status_for_other_account(gateway) == 200
+
+
+@pytest.mark.linux
+def test_other_account_gets_in_with_its_own_token_or_the_gateways(local, endpoints, tmp_path):
+    own = Token.create(account.secrets(), "web", "client").encode()
+    (tmp_path / "token").touch(0o600)
+    (tmp_path / "token").write_text(own)
+
+    assert status_for_other_account(local) == 401
+    assert status_for_other_account(local, f"Authorization: Bearer {own}") == 200
+    with Gateway(tmp_path, endpoints, "--token-file", tmp_path / "token") as lending:
+        assert status_for_other_account(lending) == 200
+
+
+def status_for_other_account(gateway, *headers):
+    with as_other_account():
+        connection = socket.socket()
+    with connection:
+        connection.settimeout(T)
+        connection.connect(("127.0.0.1", gateway.port))
+        connection.sendall(head("GET", "/v1/health", *headers))
+        return read_response(connection).status_code
 
 
 def test_revocation_ends_streams_and_requests_until_the_token_is_reinstated(https, admin, name):
@@ -232,7 +264,7 @@ def test_log_of_an_unexpected_error_has_no_message(caplog):
     async def main():
         scope = {"method": "GET", "path": "/v1/kv/private", "headers": [], "state": {ADMIT: lambda token: True}}
         pool = Mock(ClientPool)
-        await Admission(failing, pool, Limits(), requires_token=False)(scope, receive, None)
+        await Admission(failing, pool, Limits(), requires_token=False, has_credentials=True)(scope, receive, None)
 
     asyncio.run(main())
 

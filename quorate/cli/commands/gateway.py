@@ -18,7 +18,7 @@ from quorate.runtime.errors import CANNOT_LISTEN, MissingLibrary
 from quorate.runtime.options import Unreadable, hosts
 from quorate.system.support import require_unix
 from quorate.transport_zmq.errors import CannotListen, InvalidAddress
-from quorate.transport_zmq.security.tokens import Token
+from quorate.transport_zmq.security.tokens import ANONYMOUS, Token
 from quorate.transport_zmq.sockets.address import Address
 
 from .asking import credentials, destination, given_flags, option_value, with_connection_options
@@ -109,7 +109,8 @@ def command(
       curl http://127.0.0.1:7401/openapi.json
 
     A request with the header "Authorization: Bearer TOKEN" acts with that token, from quorate token create. Any other
-    request acts with the gateway's own token or key. --timeout applies to each call to the cluster.
+    request acts with the gateway's own token or key. A gateway that has neither serves such requests only for its own
+    account, unless the members have --insecure-bind. --timeout applies to each call to the cluster.
 
     SIGTERM and Ctrl-C end all streams, and give other requests two seconds to finish. The certificate is reloaded
     when its files change, and on SIGHUP.
@@ -150,13 +151,20 @@ def command(
     def connect(token: Token | None) -> AsyncClient:
         if token is None:
             return AsyncClient(machine=AnyMachine, **place, **own)
-        identity: dict[str, Any] = {"token": token}  # which only a client port accepts
-        return AsyncClient(endpoints, machine=AnyMachine, discover=discover, **identity)
+        identity: dict[str, Any] = {"token": token}
+        if token is ANONYMOUS:
+            return AsyncClient(machine=AnyMachine, **place, **identity)
+        return AsyncClient(endpoints, machine=AnyMachine, discover=discover, **identity)  # a token needs a client port
 
+    has_credentials = any(own.values())
     certificate = Certificate(tls_cert, tls_key) if tls_cert and tls_key else None
     log = logs.set_up("gateway", "info", "human")
     try:
-        server.run(server.Settings(listen, connect, timeout, certificate, require_token, allow_host, allow_origin))
+        server.run(
+            server.Settings(
+                listen, connect, timeout, certificate, require_token, has_credentials, allow_host, allow_origin
+            )
+        )
     except CannotListen as error:
         refuse(error, CANNOT_LISTEN)
     except RaftError as error:
