@@ -30,6 +30,7 @@ MIXES = (
     ("releases", PROGRAMS),
     ("bucket", ""),
     ("floods", ""),
+    ("workers clients", "calls leases"),
 )
 TYPED_MIXES = ("deploys", "releases", "workers rentals", "deploys", "workers releases", "workers rentals apps")
 TYPED_STRIDE = 40  # any 40 consecutive cluster runs have each focus, and so some with a typed machine

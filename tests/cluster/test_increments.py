@@ -4,7 +4,6 @@ import gevent
 import pytest
 
 from quorate import CommandRefused, Counter, LocalCluster, Lock, NotANumber, OutOfBounds, Queue, StoreFull
-from quorate.raft.machines import kv
 from tests.support.waiting import T, until
 
 pytestmark = pytest.mark.contract("C6")
@@ -94,10 +93,9 @@ def test_full_cache_and_full_store_leave_each_other_alone(cluster):
         cluster.incr("hits")
 
 
-def test_evictable_key_ages_in_an_idle_cluster_whose_leader_keeps_changing(monkeypatch):
-    monkeypatch.setattr(kv, "_MAX_IDLE_MS", 20)
+@pytest.mark.contract("C15")
+def test_key_ages_in_an_idle_cluster_whose_leader_keeps_changing():
     with LocalCluster(3) as cluster:
-        cluster.cluster.set_eviction_budget(None, T)  # waits for feature level 7
         cluster.put("quorate/evictable/sessions/ann", "", ttl=1)
 
         def is_gone_after_a_deploy():

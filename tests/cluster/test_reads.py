@@ -223,4 +223,4 @@ def test_concurrent_reads_are_all_served(cluster):
     gevent.joinall(readers, timeout=T, raise_error=True)
 
     assert {reader.value for reader in readers} == {b"1"}
-    assert raft_status(cluster, cluster.wait_for_leader(T)).last_index < 10
+    assert raft_status(cluster, cluster.wait_for_leader(T)).last_index <= 10

@@ -72,6 +72,7 @@ def test_restore_invalidates_old_leases_tokens_and_watch_revisions(tmp_path):
 def test_restore_applies_the_revision_gap_to_a_store_without_revisions(tmp_path, set_clock, monkeypatch):
     monkeypatch.delattr(KeyValue, "__quorate_level__")  # like the store of release 0.1
     monkeypatch.delattr(KeyValue, "__quorate_setup__")
+    monkeypatch.delattr(KeyValue, "__quorate_time__")
     set_clock(EPOCH_S + 1)
 
     def count(cluster):

@@ -218,13 +218,13 @@ def test_only_an_admin_sets_the_quota_and_a_pipeline_reports_a_full_store(curve_
     root.cluster.set_quota(1, 30)
 
     command = kv_quota.set_quota(None)
-    with alice.pipeline() as pipeline:
+    with pytest.raises(StoreFull), alice.pipeline() as pipeline:
         full = [
             pipeline.put("k", "1", timeout=30),
             pipeline.cas("k", None, "1", 30),
             pipeline.put("k", "1", timeout=30, ttl=60),
         ]
-    with alice.pipeline() as pipeline:
+    with pytest.raises(Unauthorized), alice.pipeline() as pipeline:
         batched = [pipeline.propose(command, 30) for _ in range(2)]
     for attempt in (
         lambda: alice.cluster.set_quota(None, 30),

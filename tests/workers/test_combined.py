@@ -39,7 +39,7 @@ def test_one_seed_runs_a_typed_machine_with_workers_auto_join_a_queue_and_a_depl
 @pytest.mark.parametrize("seed", range(2))
 def test_all_workloads_together(seed):
     # Each of these needs the machine or the hosts to itself.
-    apart = "visitors", "replicas", "apps", "untyped", "floods"
+    apart = "visitors", "replicas", "apps", "untyped", "floods", "bucket"
     workloads = [each for name, each in WORKLOADS.items() if name not in apart and not issubclass(each, Releases)]
     ServiceRun(seed, 3, seconds=3, workloads=workloads).run().check()
 

@@ -106,7 +106,7 @@ class Cache(BaseCache):
         read_locally = self._local_reader(key)
         if read_locally is not None:
             return read_locally(self._key(key, version))
-        if sessions.is_session(key):
+        if sessions.is_only_copy(key):
             return run(read_session(_blocking(), self._key(key, version), self._timeout_s))
         return get_member().get(self._key(key, version), self._timeout_s)
 
@@ -115,7 +115,7 @@ class Cache(BaseCache):
         if read_locally is not None:
             return read_locally(self._key(key, version))
         calls = await _awaitable()
-        if sessions.is_session(key):
+        if sessions.is_only_copy(key):
             return await read_session(calls, self._key(key, version), self._timeout_s)
         return await calls.get(self._key(key, version), self._timeout_s)
 
