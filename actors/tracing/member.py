@@ -52,7 +52,6 @@ _OF_CLUSTER = {
     sessions.CLOSE: "close session",
     sessions.TOKENS: "tokens",
     sessions.QUOTA: "set quota",
-    sessions.TIME: "set time",
 }
 
 

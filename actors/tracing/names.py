@@ -21,13 +21,15 @@ _OF_STORE = {
     store.LEASES: "leases",
     store.USAGE: "usage",
 }
-_UPDATES = {kv_updates.INCREMENT: "incr", kv_updates.SET_TTL: "expire"}
+_UPDATES = {kv_updates.INCREMENT: "incr", kv_updates.SET_TTL: "expire", kv_updates.HIT: "hit", kv_updates.USE: "use"}
 
 
 def store_operation(request: bytes) -> str:
     """Return the name of a command or a query, which never includes a key or a value."""
     if request.startswith(store.QUEUE_PREFIX):
         return "queue"
+    if request.startswith(store.GET_USED):
+        return "get"
     if request.startswith(store.UPDATE_PREFIX):
         return _UPDATES.get(request[2], UNKNOWN)
     return _OF_STORE.get(request[0], UNKNOWN)

@@ -45,13 +45,13 @@ class SharingActor(RaftActor):
         min_disks: how many voters must have a command before it is answered, even if fewer are a majority (M24).
     """
 
-    __slots__ = ("_backlog", "_exposed", "_timed_term", "min_disks", "shared", "timekeeper")  # see `TypedActor`
+    __slots__ = ("_backlog", "_exposed", "_readable_term", "min_disks", "shared", "timekeeper")  # see `TypedActor`
     starts_slowly = False  # see `backlog.py`
 
     def __init__(self, lock, *args, timekeeper: Timekeeper, duties, **features) -> None:
         super().__init__(*args, duties=duties + [timekeeper], **features)
         self.timekeeper = timekeeper
-        self._timed_term = 0  # the last term in which the store was found to know the time
+        self._readable_term = 0  # the last term in which the store was found to know the time
         self._backlog = Backlog(self.node, features["snapshots"], self._clock)
         self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
         self._reads.add_backup = self.shared.add_backup
@@ -72,17 +72,8 @@ class SharingActor(RaftActor):
             proposal.settle(refusal, None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
             self._held.append(proposal)
-        else:
-            self._propose_in_time(proposal, now)
-
-    def _propose_in_time(self, proposal: "Propose | ProposeAll", now: int) -> None:
-        try:
-            is_timed = self.timekeeper.prepare(proposal.commands, now)
-        except ProposalRefused as refusal:
-            proposal.settle(refusal, None, 0, len(proposal.commands))
+        elif self.timekeeper.timed_term != self.node.term and not self._log_time_for(proposal, now):
             return
-        if not is_timed:
-            self._held.append(proposal)
         elif self.node.leading is None or (
             self.node.log.applied_index == self.node.log.last_index
             and (type(proposal) is not ProposeAll or len(proposal.commands) == 1)
@@ -90,6 +81,16 @@ class SharingActor(RaftActor):
             self._append(proposal, now)
         else:
             self._propose_what_fits(proposal, now)
+
+    def _log_time_for(self, proposal: "Propose | ProposeAll", now: int) -> bool:
+        """Return whether the log has the time, if a proposal needs it. If not, hold or refuse the proposal."""
+        try:
+            if self.timekeeper.prepare(proposal.commands, now):
+                return True
+            self._held.append(proposal)
+        except ProposalRefused as refusal:
+            proposal.settle(refusal, None, 0, len(proposal.commands))
+        return False
 
     def _propose_what_fits(self, proposal: "Propose | ProposeAll", now: int) -> None:
         commands = proposal.commands
@@ -224,7 +225,7 @@ class SharingActor(RaftActor):
             if read is not None and not isinstance(read, Backup):
                 answer.error = ReadFailed(HELD)
                 answer.value = None
-        elif answer.error is None and self._timed_term != self.node.term:
+        elif answer.error is None and self._readable_term != self.node.term:
             self._refuse_if_untimed(answer)
         super()._answer(answer)
 
@@ -236,7 +237,7 @@ class SharingActor(RaftActor):
         queries = read.queries if isinstance(read, ReadAll) else [read.query]
         if not self.timekeeper.is_awaited:
             if self.node.log.term_at(self.node.log.applied_index) == self.node.term:
-                self._timed_term = self.node.term
+                self._readable_term = self.node.term
         elif any(map(self._machine.reads_store, queries)):
             answer.error = ReadFailed(AWAITED)
             answer.value = None

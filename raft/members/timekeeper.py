@@ -92,17 +92,22 @@ class Timekeeper:
         machine: has `uses_store` and `awaits_time` like a `SessionMachine`, unless it has no store.
         clock: the node's own.
         wall: has `wall_ms()`, the milliseconds since 1970.
+
+    Attributes:
+        timed_term: the term whose commands need not wait, because this leader has logged the time; else 0.
     """
 
     def __init__(self, node: "Node", machine, clock, wall) -> None:
+        self.timed_term = 0
         self._node = node
         self._clock = clock
         self._wall = wall
         self._uses_store = getattr(machine, "uses_store", lambda: False)
         self._awaits_time = getattr(machine, "awaits_time", lambda term: False)
         self._poll: "_Poll | None" = None
-        self._logged: "tuple[int, int] | None" = None  # the bounds in this term's last entry, unless they are void
+        self._logged = (0, 0)  # the bounds in the last entry of `timed_term`
         self._retry_ms = 0
+        self._check_ms = 0  # when to look at the own wall clock again
         node.extensions[ClockNote] = self
 
     @property
@@ -114,27 +119,31 @@ class Timekeeper:
     def is_polling(self, now: int) -> bool:
         """Whether commands must wait for the voters' answers."""
         poll = self._current()
-        return poll is not None and self._logged is None and poll.bounds(now) is None
+        return poll is not None and self.timed_term != poll.term and poll.bounds(now) is None
 
     def prepare(self, commands, now: int) -> bool:
         """Log the time if these commands need it. Return False if they must wait, or raise `ProposalRefused`."""
-        poll = self._current()
-        if poll is None:
+        if self._current() is None:
             if not self._leads() or not (self._uses_store() or any(each[:1] in STORE_KINDS for each in commands)):
                 return True
-            self._begin_over(now)
-        elif abs(self._own_ms() - poll.own_ms) > STEP_MS:
-            self._begin_over(now)
-        if self._logged is None:
-            self._log(now)
-        return self._logged is not None
+            self._begin_poll(now)
+        self._log(now)
+        return self.timed_term == self._node.term
 
     def deadline(self, now: int) -> "int | None":
         """Return when to call `settle`; None if this node does not lead, or has no use for the time."""
+        if self._node.leading is None:
+            return None
         poll = self._current()
         if poll is None:
             return now if self._leads() and self._uses_store() else None
-        if self._logged is None and poll.bounds(now) is not None:
+        if now >= self._check_ms:
+            self._check_ms = now + self._node.config.heartbeat_interval_ms
+            if abs(self._own_ms() - poll.own_ms) > STEP_MS:
+                self.timed_term = 0
+                self._poll = None
+                return now
+        if self.timed_term != poll.term and poll.bounds(now) is not None:
             return max(now, self._retry_ms)
         return poll.ask_ms
 
@@ -144,9 +153,11 @@ class Timekeeper:
         if poll is None:
             if not (self._leads() and self._uses_store()):
                 return
-            self._begin_over(now)
-        elif now >= poll.began_ms + self._period_ms() and self._logged is not None:
-            self._poll_again(poll, now)
+            self._begin_poll(now)
+        elif now >= poll.began_ms + self._period_ms() and self.timed_term == poll.term:
+            if self._node.log.applied_index == self._node.log.last_index and self.is_awaited:
+                self.timed_term = 0  # a subclass has reset the store
+            self._begin_poll(now)
         elif now >= poll.ask_ms:
             self._ask(poll, now)
         self._try_to_log(now)
@@ -161,7 +172,7 @@ class Timekeeper:
         if poll is not None and note.asked_ms >= self._log_time_ms(poll.began_ms) and note.sender not in poll.least:
             poll.least[note.sender] = note.wall_ms - self._log_time_ms(self._clock.now_ms())
             poll.most[note.sender] = note.wall_ms - note.asked_ms
-            if self._logged is not None:
+            if self.timed_term == poll.term:
                 self._try_to_log(now)
 
     def _leads(self) -> bool:
@@ -174,18 +185,9 @@ class Timekeeper:
             poll = self._poll = None
         return poll
 
-    def _begin_over(self, now: int) -> None:
-        self._logged = None
+    def _begin_poll(self, now: int) -> None:
         self._poll = _Poll(self._node, now, self._own_ms())
         self._ask(self._poll, now)
-
-    def _poll_again(self, last: _Poll, now: int) -> None:
-        log = self._node.log
-        has_lost_time = log.applied_index == log.last_index and self.is_awaited  # a subclass has reset the store
-        is_void = has_lost_time or abs(self._own_ms() - last.own_ms) > STEP_MS
-        logged = self._logged
-        self._begin_over(now)
-        self._logged = None if is_void else logged
 
     def _period_ms(self) -> int:
         """Return the time between two polls. A cluster that may be quiescent polls as seldom as it beats."""
@@ -199,7 +201,7 @@ class Timekeeper:
         for voter in silent:
             node.outbox.send_in_term(voter, ClockNote(node.id, node.term, self._log_time_ms(now), _ASKS))
         is_early = now < poll.began_ms + node.config.election_timeout_ms
-        if silent and (is_early or self._logged is None):
+        if silent and (is_early or self.timed_term != poll.term):
             poll.ask_ms = now + node.config.heartbeat_interval_ms
         else:
             poll.ask_ms = max(poll.began_ms + self._period_ms(), now + node.config.heartbeat_interval_ms)
@@ -214,11 +216,13 @@ class Timekeeper:
     def _log(self, now: int) -> None:
         """Propose the poll's bounds, unless they merely confirm or widen those in the log."""
         assert self._poll is not None
-        bounds, logged = self._poll.bounds(now), self._logged
+        bounds = self._poll.bounds(now)
         if bounds is None:
             return
-        if logged is None or bounds[0] > logged[0] + TOLERANCE_MS or bounds[1] < logged[1] - TOLERANCE_MS:
+        is_news = bounds[0] > self._logged[0] + TOLERANCE_MS or bounds[1] < self._logged[1] - TOLERANCE_MS
+        if is_news or self.timed_term != self._poll.term:
             self._node.propose(set_time(*bounds), now)
+            self.timed_term = self._poll.term
             self._logged = bounds
 
     def _wall_ms(self) -> int:

@@ -80,6 +80,19 @@ def test_flood_of_pages_evicts_no_session_and_no_other_cache(member, cache):
     assert new_cache("other").get("key") == "kept"
 
 
+def test_session_that_is_read_outlasts_crawlers_for_one_entry(member, cache):
+    member.cluster.set_eviction_budget(50_000, timeout=T)
+    cache.set_many({SESSION: {"user": "ann"}, SESSION + "async": {"user": "bob"}})
+    before = entries_of(member)
+
+    for batch in range(10):
+        assert cache.get(SESSION) and asyncio.run(cache.aget(SESSION + "async"))
+        cache.set_many({f"{SESSION}{batch}.{crawler}": {} for crawler in range(20)})
+
+    assert member.usage(T).evictions > 100
+    assert entries_of(member) - before < 20  # the ten batches, two uses, and whatever the leader logs by itself
+
+
 def test_increments_from_many_loops_are_atomic_and_keep_the_ttl(member, cache):
     async def increment():
         return [cache.incr("count"), *await asyncio.gather(*(cache.aincr("count") for _ in range(24)))]

@@ -122,13 +122,13 @@ def test_an_answer_counts_for_any_moment_since_the_question():
     assert leader.logged() == [(-300, 100)]
 
 
-def test_sole_member_trusts_its_clock_and_notices_a_step_before_the_next_command():
+def test_sole_member_trusts_its_clock_and_notices_a_step_at_the_next_heartbeat():
     leader = Leader("a")
     assert leader.may_write()
 
     leader.error_ms = STEP_MS + 1
+    leader.wait(leader.node.config.heartbeat_interval_ms)
 
-    assert leader.may_write()
     assert leader.logged() == [(0, 0), (STEP_MS + 1, STEP_MS + 1)]
 
 

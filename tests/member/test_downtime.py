@@ -1,0 +1,63 @@
+"""What a member finds when it starts a day later."""
+
+import pytest
+
+from quorate import LocalCluster, Machine, Member, Queue
+from quorate.actors.runtime.timers import SystemWall
+from quorate.actors.storage.bootstrap import restore
+from tests.support.waiting import T
+
+pytestmark = [pytest.mark.system, pytest.mark.contract("C15")]
+
+HOUR_S = 3600
+KEYS = 6000  # more than one entry removes, and than one range query skips
+
+
+class Shop(Machine):
+    sold: int = 0
+
+
+def a_day_later(monkeypatch):
+    real_ms = SystemWall.wall_ms
+    monkeypatch.setattr(SystemWall, "wall_ms", lambda wall: real_ms(wall) + 24_000 * HOUR_S)
+
+
+def fill(member):
+    for start in range(0, KEYS, 100):
+        change = member.txn()
+        for number in range(start, start + 100):
+            change.put(f"code/{number:04}", "4711", ttl=HOUR_S)
+        change.commit(T)
+    member.put("code/last", "stays", ttl=25 * HOUR_S, timeout=T)
+    member.put("lock", "held", lease=member.grant(HOUR_S, T), timeout=T)
+    Queue(member, "mail", str).put("reminder", delay=2 * HOUR_S, timeout=T)
+
+
+def check(member):
+    assert member.local_store.get(f"code/{KEYS - 1}") is None
+    assert [item.value for item in member.prefix("code/", limit=1, timeout=T).items] == [b"stays"]
+    assert member.get("lock", T) == b"held"
+    with Queue(member, "mail", str).take(timeout=T) as job:
+        assert job.value == "reminder"
+
+
+@pytest.mark.parametrize("machine", [(), (Shop,)])
+def test_ttls_and_delays_are_over_and_leases_are_not(machine, tmp_path, monkeypatch):
+    with Member(*machine, dev=True, data_dir=tmp_path) as member:
+        fill(member)
+    a_day_later(monkeypatch)
+
+    with Member(*machine, dev=True, data_dir=tmp_path) as member:
+        check(member)
+
+
+def test_restore_of_an_old_backup_counts_the_time_since(tmp_path, monkeypatch):
+    with Member(dev=True, data_dir=tmp_path / "old") as member:
+        fill(member)
+        member.cluster.backup(tmp_path / "backup", timeout=T)
+    a_day_later(monkeypatch)
+    restore(tmp_path / "backup", tmp_path / "new", {"n1": ""})
+
+    with LocalCluster(directory=tmp_path / "new") as cluster:
+        assert cluster.get(f"code/{KEYS - 1}", T) is None
+        assert cluster.get("code/last", T) == b"stays"
