@@ -223,6 +223,7 @@ class KeyValue:
             self._put(put[0], put[1])  # the hot path: no lease can end, and any put fits
             result = _DONE
         elif put is not None:
+            self._end_overdue(put[:1])
             result = self._put_if_fits(put[0], put[1])
         else:
             try:

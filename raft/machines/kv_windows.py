@@ -8,7 +8,7 @@ A large window shares one mark among the hits of a short *slice* of its period. 
 which bounds the size and errs on the strict side.
 """
 
-from .kv_commands import PUT_WITH_TTL
+from .kv_commands import MAX_VALUE_BYTES, PUT_WITH_TTL
 from .kv_leases import GRANTED
 from .kv_outcomes import DONE, Result
 
@@ -24,6 +24,7 @@ SLICES_WHEN_FULL = 16  # for every window, while the space for limits is full
 
 MAX_COST = (1 << 48) - 1  # totals and times wrap around beyond this
 _MARK = 12
+_MAX_BYTES = MAX_VALUE_BYTES - _MARK  # far beyond any window; no snapshot can hold a value that is too long
 
 
 def admit(
@@ -53,7 +54,7 @@ def _window_of(store: "UpdatedStore", key: bytes) -> "tuple[bytes, int]":
     """Return a key's marks and the present on their scale. Any client may write the key, so it may hold no window."""
     marks = store._value_of(key)
     lease = store._leases.by_id.get(store._leases.of.get(key, 0))
-    if not marks or len(marks) % _MARK or lease is None or lease.kind == GRANTED:
+    if not marks or len(marks) % _MARK or len(marks) > _MAX_BYTES or lease is None or lease.kind == GRANTED:
         return bytes(_MARK), 0
     elapsed_ms = lease.ttl_ms - store._leases.remaining_ms(lease, store._now_ms)
     return marks, _time_at(marks, len(marks) - _MARK) + elapsed_ms

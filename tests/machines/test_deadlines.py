@@ -4,7 +4,7 @@ import pytest
 
 from quorate.raft.machines import kv_commands, kv_deadlines, kv_leases, kv_queue_commands, kv_ranges, kv_transactions
 from quorate.raft.machines.kv import CONFLICT, NO_LEASE
-from quorate.raft.machines.kv_updates import Increment, SetTtl
+from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl
 from tests.machines.timed import DAY_MS, Timed
 
 pytestmark = pytest.mark.contract("C15")
@@ -135,6 +135,21 @@ def test_no_query_sees_an_overdue_key_even_if_the_clock_goes_back(behind):
 def test_no_command_sees_an_overdue_key(behind, command, is_right):
     assert behind.lease == 13
     assert is_right(behind.apply(command))
+
+
+def test_put_removes_an_overdue_key_before_it_writes(behind):
+    behind.apply(kv_commands.put(b"z", b"new"))
+
+    assert behind.store.history.items()[-2:] == [(b"z", None), (b"z", b"new")]
+
+
+def test_hit_never_makes_a_value_too_long_for_a_snapshot():
+    timed = Timed()
+    timed.put(b"window", bytes(kv_commands.MAX_VALUE_BYTES // 12 * 12), ttl_ms=60_000)
+    timed.wait(5000)
+
+    assert timed.apply(Hit(b"window", 60_000, 1, 5).encode()).value == (True, 1, 0)
+    assert timed.has(b"window")
 
 
 def test_no_entry_and_no_query_goes_through_all_keys_that_expired_in_a_downtime():
