@@ -47,7 +47,7 @@ CONNECTIONS = (
     ),
     Mutation(
         "all requests of a frame are answered in one loop iteration",
-        (("actors/supervision/node.py", "*ports, runner.lateness(self),", "*ports, None,"),),
+        (("actors/supervision/node.py", "runner.lateness(self),", "None,"),),
         "tests/transport_zmq/test_strange_clients.py",
     ),
     in_core(

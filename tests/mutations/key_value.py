@@ -69,8 +69,10 @@ KEY_VALUE = (
         "number + 1, block[_BLOCK + 1 :])",
         BURSTS,
     ),
-    _in_store("snapshot omits the leases of keys", "kv", "view.items(leases.of.copy())", "view.items({})"),
-    _in_store("snapshot sees later leases", "kv", "view.items(leases.of.copy())", "view.items(leases.of)", BURSTS),
+    _in_store("snapshot omits the leases of keys", "kv", "self._leases.of, self._views)", "{}, self._views)"),
+    _in_store(
+        "snapshot sees later leases", "kv_view", "list(map(self._kept_leases.pop, keys, leases))", "leases", BURSTS
+    ),
     _in_store(
         "snapshot sees the second change of a key",
         "kv_view",
@@ -87,13 +89,13 @@ KEY_VALUE = (
     _in_store(
         "watch repeats a change",
         "kv_history",
-        "range(revision - self.first, len",
-        "range(max(revision - self.first - 1, 0), len",
+        "range(self._count_before(revision), len",
+        "range(self._count_before(revision - 1), len",
     ),
     _in_store(
         "watch passes over compacted changes",
         "kv_watchers",
-        "if history.may_have_trimmed(self.key, self.is_prefix, self._at):",
+        "if gone:",
         "if False:",
     ),
     _in_store(
@@ -103,7 +105,7 @@ KEY_VALUE = (
     _in_store(
         "waiting watch falls behind",
         "kv_watchers",
-        "remove(self)\n            self._at = max(self._at, history.next)",
+        "remove(self)\n            self._at = max(self._at, part.next)",
         "remove(self)",
     ),
     _in_store("watch is not woken by a restore", "kv", "replaced.wake_all()", "pass", BURSTS),
@@ -133,19 +135,24 @@ KEY_VALUE = (
     _in_store(
         "restore makes the lease of a TTL permanent",
         "kv_snapshot",
-        "Lease(ttl_ms, until_ms, kind)",
-        "Lease(ttl_ms, until_ms)",
+        "Lease(ttl_ms, until_ms, kind,",
+        "Lease(ttl_ms, until_ms, GRANTED,",
         BURSTS,
     ),
     _in_store(
-        "restore forgets the quota", "kv", "self._quota_bytes = quota_bytes or UNSET", "self._quota_bytes = UNSET"
+        "restore forgets the quota",
+        "kv",
+        "self._quota_bytes = restored.quota_bytes or UNSET",
+        "self._quota_bytes = UNSET",
     ),
-    _in_store("increment drops the key's lease", "kv_updates", "digits, lease)", "digits, 0)"),
+    _in_store(
+        "increment drops the key's lease", "kv_updates", "digits, store._leases.of.get(self.key, 0))", "digits, 0)"
+    ),
     _in_store("increment renews the TTL", "kv_updates", "if value is None and self.ttl_ms:", "if self.ttl_ms:"),
-    _in_store("increment ignores the quota", "kv", "self._refusal(self._growth_bytes([put]))", "None"),
-    _in_store("eviction ignores a later write", "kv_eviction", 'revision_in(held).to_bytes(8, "big")', "bytes(8)"),
+    _in_store("increment ignores the quota", "kv", "self._refusal_of([put])", "None"),
+    _in_store("eviction ignores a later write", "kv_eviction", "revision_in(held) if age is None", "0 if age is None"),
     _in_store("eviction picks a group that has shrunk", "kv_eviction", " and group.size_bytes == -negated_bytes", ""),
-    _in_store("eviction forgets restored keys", "kv", "evictable.adopt(keys)", "pass"),
+    _in_store("eviction forgets restored keys", "kv_restore", "self.evictable.adopt(keys)", "pass"),
     _in_store("eviction leaves TTLs in the quota", "kv", "EXEMPT if self._is_evictable(key) else IMPLICIT", "IMPLICIT"),
     _in_store("full store refuses writes that do not grow it", "kv", "if growth_bytes > 0 and 0 <", "if 0 <"),
     _in_store("quota ignores the lease of a TTL", "kv", "growth_bytes += LEASE_OVERHEAD_BYTES", "pass"),

@@ -22,7 +22,7 @@ QUEUES = (
     _in_store("two jobs share a key", "kv_queues", "self._index.id_with(job_key)", "None"),
     _in_store("a delayed job loses its priority", "kv_queue_index", "_released, key, id,", '_released, key, b"",'),
     _in_store("a restore loses priorities", "kv_queue_index", "self.follow(key, len(self.prefix))", "pass", _STORE),
-    _in_store("a restore loses the index", "kv", "queues.follow(key, 1)", "pass", _STORE),
+    _in_store("a restore loses the index", "kv_restore", "self._get_queues().follow(key, 1)", "pass", _STORE),
     _in_store("an expired job is marked done", "kv_queues", "if has_lease:", "if True:", _STORE),
     _in_store("a job kills workers forever", "kv_queues", "if key in index.taken and", "if False and", _SCRIPTED),
     _in_store("a delay is cut short", "kv_queues", "max(delay_ms, MIN_TTL_MS)", "max(delay_ms // 2, MIN_TTL_MS)"),
