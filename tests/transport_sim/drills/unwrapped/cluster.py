@@ -15,6 +15,7 @@ from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines.session_commands import MACHINE
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.timekeeper import POLL_TIMEOUTS, ClockNote
 from quorate.raft.membership import Configuration
 from quorate.raft.messages import Heartbeat, HeartbeatEcho, Message, PreVoteRequest, TimeoutNow
 from quorate.raft.node import Node
@@ -181,7 +182,7 @@ class UnwrappedCluster:
     Attributes:
         committed: each committed entry, with the feature level as of it.
         is_rough: whether messages are lost, and leaders are disturbed.
-        active_us: when a member last appended an entry, or got another message than a heartbeat or its response.
+        active_us: when a member last appended an entry, or got a message that is not routine.
         compare_ms: replaces the minute after which members compare their states, unless it is 0.
     """
 
@@ -206,6 +207,7 @@ class UnwrappedCluster:
         self.compare_ms = 0
         self._faults = FAULTS if self.is_rough else 0
         self._appended = (0, 0)  # the term and the index of the last entry
+        self._polled_ms: dict[str, int] = {}  # the log time of the last question for each member's clock
         self._stalled_us = 0  # until when a transfer of the leadership stalls
 
     @property
@@ -278,9 +280,17 @@ class UnwrappedCluster:
         if host.actor is not None:
             host.restart()
 
+    def _is_routine(self, receiver: str, message: Message) -> bool:
+        """Whether a message belongs to a heartbeat, or to a poll of the clocks that is due."""
+        if not isinstance(message, ClockNote) or message.wall_ms:
+            return isinstance(message, Heartbeat | HeartbeatEcho | ClockNote)
+        last_ms = self._polled_ms.get(receiver, 0)
+        self._polled_ms[receiver] = message.asked_ms
+        return message.asked_ms - last_ms >= POLL_TIMEOUTS * self.config.election_timeout_ms
+
     def _deliver(self, receiver: str, message: Message) -> bool:
         now_us = self.scheduler.now_us
-        if not isinstance(message, Heartbeat | HeartbeatEcho):
+        if not self._is_routine(receiver, message):
             self._note_activity()
             if type(message) is PreVoteRequest:
                 self.hosts[message.sender].has_asked = True

@@ -206,7 +206,7 @@ class Operator:
             raise InvariantError("C12", f"{self.cluster.running} differ from a member with {release.__name__}")
 
     def fall_quiet(self) -> None:
-        """Members that have the same release and no clients must come to send nothing but heartbeats."""
+        """Members that have the same release and no clients must come to send only heartbeats and polls of clocks."""
         cluster = self.cluster
         cluster.calm_down()
         quiet_us = QUIET_TIMEOUTS * TIMEOUT_US
