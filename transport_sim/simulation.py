@@ -237,6 +237,7 @@ class Simulation:
             ]
             for client in self.clients:
                 client.payload = workload.hostile_payload
+                client.time_entry = workload.hostile_time
             is_pipelined = root.fork("asker").happens(pipelining.SHARE)
             self.session_clients = [
                 pipelining.start(RealClient(name, cluster, harsh=True), root.fork(name), workload)

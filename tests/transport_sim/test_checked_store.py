@@ -8,7 +8,7 @@ import pytest
 
 from quorate import Simulation
 from quorate.raft.machines import kv, kv_history
-from quorate.transport_sim.workloads import queue_model, store, store_model, workload
+from quorate.transport_sim.workloads import cache_model, queue_model, store, store_model, workload
 from quorate.transport_sim.world.rng import RandomSource
 from tests.support.seeds import first_run
 
@@ -31,6 +31,7 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
             and any(lease.is_implicit for state in oracle.states for lease in state.leases.values())
             and any(0 < state.quota < state.used_bytes for state in oracle.states)
             and oracle.states[-1].evictions > 3
+            and oracle.states[-1].clock is not None
             and len(simulation.workload.additions.operations) > 20
             and any(step[0] == "expire" for _, step, _ in oracle._steps)
         )
@@ -38,7 +39,7 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
     oracle = first_run(lambda seed: Simulation(seed, 1, "none", seconds=20), uses_everything).workload._oracle
 
     assert (oracle.module is kv) == (not small_share)
-    assert (oracle.states[-1].first_kept > 2) == bool(small_share)
+    assert (oracle.states[-1].histories[0].first > 2) == bool(small_share)
 
 
 def test_small_limits_do_not_affect_real_stores():
@@ -61,10 +62,10 @@ def test_replica_restored_from_a_backup_advances_counters_and_keeps_leases():
     assert new.apply(oracle.encode(("grant", 100))).value == (1002, 100)
 
 
-@pytest.mark.parametrize("model", [store_model, queue_model])
+@pytest.mark.parametrize("model", [store_model, cache_model, queue_model])
 def test_model_does_not_import_the_product(model):
     nodes = ast.walk(ast.parse(Path(model.__file__).read_text(encoding="utf-8")))
     imports = {ast.unparse(node) for node in nodes if isinstance(node, (ast.Import, ast.ImportFrom))}
-    imported = {line.split()[1] for line in imports - {"from . import queue_model"}}
+    imported = {line.split()[1] for line in imports - {"from . import cache_model, queue_model"}}
 
     assert {name.partition(".")[0] for name in imported} <= sys.stdlib_module_names

@@ -7,6 +7,7 @@ contract. The checker compares every node's state machine with the model.
 from __future__ import annotations
 
 import re
+import struct
 from bisect import bisect_right
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -30,6 +31,7 @@ from quorate.raft.machines.session_commands import (
     SESSION,
     STORE,
     STORE_SESSION,
+    TIME,
     TOKENS,
     Command,
     decode,
@@ -48,6 +50,7 @@ STORE_LEVEL = 5
 REVOCATION_LEVEL = 5
 SCHEMA_LEVEL = 6
 RELEASE_LEVEL = 7
+TIME_LEVEL = 8
 MAX_REVOKED = 4096
 REPLY_OVERHEAD_BYTES = 64
 
@@ -156,6 +159,8 @@ class SessionModel:
             return _INVALID
         if kind == TOKENS and feature_level >= REVOCATION_LEVEL:
             return self._read_token_command(entry.data[1:2], entry.data[2:])
+        if kind == TIME and feature_level >= TIME_LEVEL and len(entry.data) == 17:
+            return self._read_time(entry.term, *struct.unpack(">qq", entry.data[1:]))
         try:
             command = decode(entry.data)
             limits = SessionLimits.decode(command.payload) if command.kind == LIMITS else self._limits
@@ -187,6 +192,14 @@ class SessionModel:
                 self._machine.use_version(version)
         elif kind == CLOSE and self._is_agreed:
             self._clients.pop(command.session, None)
+        return "applied", None
+
+    def _read_time(self, term: int, earliest_ms: int, latest_ms: int) -> Answer:
+        if not -(2**60) < earliest_ms <= latest_ms < 2**60:
+            return _INVALID
+        store = self._machine if self._machine.side is None else self._machine.side
+        if hasattr(store, "__quorate_time__"):
+            store.__quorate_time__(term, earliest_ms, latest_ms)
         return "applied", None
 
     def _read_token_command(self, operation: bytes, name: bytes) -> Answer:

@@ -18,6 +18,8 @@ from quorate.raft.machines.chunks import chunks_of
 
 APPLY = "apply"
 USE_LEVEL = "__quorate__.use_level"
+STORE_LEVEL = "__quorate_level__"
+STORE_TIME = "__quorate_time__"  # its argument is a tuple of the method's own
 RESTART = "restart"  # in place of a method; its argument is a `Restart`
 Step = tuple[str, Any]  # a method of the machine, and its argument
 Request = tuple[str, tuple[Any, ...]]  # a method of `Replayer`, and its arguments
@@ -34,6 +36,17 @@ class Restart(NamedTuple):
     release: int
     snapshot: bytes | None
     calls: Sequence[Step]
+
+
+def call(machine: Any, method: str, argument: Any) -> None:
+    """Take a step that has no result. The store's hooks also reach a store that the machine wraps."""
+    can: Any = Capabilities(machine)
+    if method == STORE_LEVEL:
+        can.use_level(argument)
+    elif method == STORE_TIME:
+        can.clocked.__quorate_time__(*argument)
+    else:
+        attrgetter(method)(machine)(argument)
 
 
 def restarted(makes: Sequence[Callable[[], Any]], restart: Restart) -> Any:
@@ -97,7 +110,7 @@ def outputs(makes: Sequence[Callable[[], Any]], steps: Sequence[Step], probes: C
             elif method == APPLY:
                 yield _encoded(encode, machine.apply(argument))
             else:
-                attrgetter(method)(machine)(argument)
+                call(machine, method, argument)
             if number in probes:
                 yield _state(makes, machine)
     except Exception as error:

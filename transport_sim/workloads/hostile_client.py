@@ -112,6 +112,7 @@ class HostileClient(Repeated, Ledger):
     Attributes:
         paused: whether all requests are held back, retries included.
         payload: returns what the next command without a session asks of the store; None for nothing.
+        time_entry: returns a `TIME` entry with which the next burst begins, or None.
         retries: number of commands that were resent after an attempt with an unknown outcome.
     """
 
@@ -132,6 +133,7 @@ class HostileClient(Repeated, Ledger):
         Ledger.__init__(self, name)
         self.retries = 0
         self.payload: Callable[[], bytes | None] = lambda: None
+        self.time_entry: Callable[[], bytes | None] = lambda: None
         self._malformed = rng.fork("malformed")
         self._has_sessions = sessions
         self._is_admin = admin
@@ -158,6 +160,8 @@ class HostileClient(Repeated, Ledger):
             data = token_command(self._rng.pick((REVOKE, REVOKE, REVOKE, REINSTATE, LIST)), self._rng.pick(TOKENS))
             if self._rng.acts("command"):
                 self._ask(data)
+        if (entry := self.time_entry()) is not None and self._rng.acts("command"):
+            self._ask(entry)
         if self._readings is not None:
             self._read(self._readings)
         elif self._has_sessions:

@@ -2,7 +2,7 @@
 
 _KEY = b"\0\1a"
 _VALUE = b"\0\0\0\1v"
-_ZERO, _ONE, _TWO, _HUGE = (number.to_bytes(8) for number in (0, 1, 2, 2**63))
+_ZERO, _ONE, _TWO, _SECOND, _HUGE = (number.to_bytes(8) for number in (0, 1, 2, 1000, 2**63))
 
 ENTRIES = (
     b"\1?",  # a registration with a payload
@@ -21,6 +21,9 @@ ENTRIES = (
     b"\x0cr-bob",
     b"\x0crb b",
     b"\x0cr" + b"b" * 65,
+    b"\x13" + _ONE,  # truncated bounds of the time
+    b"\x13" + _TWO + _ONE,  # in the wrong order
+    b"\x13" + _HUGE + _ONE,  # too far back
     b"\xff",
 )
 """For `raft.machines.session_commands`."""
@@ -30,7 +33,10 @@ COMMANDS = (
     b"\4" + _KEY + b"\2" + _VALUE,  # a cas with an unknown flag
     b"\5\1\x09" + _KEY + b"\0\0",  # an unknown condition
     b"\5\0\1\x09" + _KEY + b"\0",  # an unknown operation in a transaction
-    b"\5\xfe\3" + _KEY + _ZERO + b"\0" + _ONE + _ZERO,  # an unknown update
+    b"\5\xfe\5" + _KEY + _ZERO + b"\0" + _ONE + _ZERO,  # an unknown update
+    b"\5\xfe\3" + _KEY + _ZERO + _ONE + _ONE,  # a hit without a period
+    b"\5\xfe\3" + _KEY + _SECOND + _ONE + (2**48).to_bytes(8),  # a limit that is too high
+    b"\5\xfe\4" + _KEY + _SECOND,  # a use with a TTL
     b"\5\xfe\2" + _KEY + _ONE,  # a new TTL that is too short
     b"\5\xfe\1" + _KEY + _ZERO + b"\4" + _ONE + _ZERO,  # an increment with an unknown flag
     b"\5\xfe\1" + _KEY + _ZERO + b"\1" + _ONE + _ONE,  # a maximum without its flag

@@ -111,7 +111,12 @@ class MirrorClient(RealClient):
     def _check_copy(self, mirror: AsyncMirror) -> None:
         found = dict(mirror.data)
         expected = self._model.contents_at(mirror.revision, self._prefix)
-        if found not in expected:
+        if found not in expected and not any(self._lacks_only_overdue(found, each) for each in expected):
             raise InvariantError("C8", f"at revision {mirror.revision} a mirror has {found} instead of {expected[:1]}")
         if mirror.synced and self._replayed != found:
             raise InvariantError("C8", f"the events of a mirror add up to {self._replayed}, but the mirror has {found}")
+
+    def _lacks_only_overdue(self, found: dict[bytes, bytes], contents: dict[bytes, bytes]) -> bool:
+        """Whether a copy is whole but for expired keys, which a scan omits even before they are deleted."""
+        missing = contents.items() - found.items()
+        return found.items() <= contents.items() and all(self._model.was_overdue(*pair) for pair in missing)

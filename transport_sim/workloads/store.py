@@ -5,13 +5,12 @@ from __future__ import annotations
 import copy
 import math
 import pickle
-from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from importlib import import_module
 from itertools import islice
 from types import ModuleType
-from typing import Any, NamedTuple
+from typing import Any
 
 from quorate.raft.machines import (
     kv,
@@ -23,22 +22,22 @@ from quorate.raft.machines import (
     kv_ranges,
     kv_transactions,
 )
-from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, KeyValue, Result
-from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
-from quorate.raft.machines.kv_updates import Increment, SetTtl
+from quorate.raft.machines.kv import KeyValue, Result
+from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, Use
 from quorate.raft.machines.session_commands import STORE_LEVEL
 from quorate.raft.machines.side_store import FIRST_QUOTA_BYTES
 from quorate.raft.machines.snapshot_reader import Reader
 from quorate.transport_sim.world.checker_state import InvariantError
-from quorate.transport_sim.world.exemptions import Exemption
 from quorate.transport_sim.world.programs import MACHINES
 from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.small_limits import with_limits
 
-from .queue_model import Queue, all_counts
+from .cache_model import group_usage
+from .queue_model import all_counts
+from .store_checks import CheckedWatcher, Event, QueueWatcher, WakingWatcher, check_answer, events_between, is_refused
 from .store_model import Answer, Command, State
 
-SMALL_LIMITS = {
+SMALL_LIMITS: dict[str, dict[str, object]] = {
     "kv_commands": {"PIECE_BYTES": 8},
     "kv_summary": {"MAX_RANGES": 3},
     "kv_history": {
@@ -56,13 +55,15 @@ SMALL_LIMITS = {
     "kv_leases": {"MAX_LEASES": 5, "MAX_LISTED_BYTES": 90, "MAX_EXPIRED": 2},
     "kv_transactions": {"MAX_ANSWER_BYTES": 34},
     "kv_quota": {"MAX_EVICTIONS": 2},
-    "kv_eviction": {"_SPARE": 2},
+    "kv_eviction": {"_SPARE": 2, "SIZE_CLASSES": (0, 1, 24), "UNUSED_SHARE": 2, "USES_PER_BUDGET": 3, "MAX_GROUPS": 2},
+    "kv_windows": {"EXACT_MARKS": 2, "SLICES": 8, "SLICES_WHEN_FULL": 2},
     "kv_queue_commands": {"MAX_BATCH": 4, "MAX_WAITED": 4},
     "kv_queue_index": {"RESERVE_BYTES": 4},
     "kv_queues": {"MAX_CLAIMED_BYTES": 5},
     "revocations": {"MAX_REVOKED": 3},
     "sections": {"FRAME_BYTES": 64},
     "state_digest": {"PIECE_BYTES": 64, "EVERY_BYTES": 128},
+    "kv": {"_MAX_SKIPPED": 2},
 }
 """With these, a dozen keys reach what otherwise takes thousands: compaction, split blocks, snapshots in many pieces."""
 HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the store
@@ -72,14 +73,6 @@ SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the
 
 _SCAN = ("range", b"", None, 1000)
 FIRST_COMMAND = ("transaction", (("absent", b"quorate.new-cluster", None),), (), ())
-_PROMISES = {
-    "queue-add": "Q1",
-    "queue-cancel": "Q1",
-    "queue-exchange": "Q2",
-    "queue-requeue": "Q3",
-    "queue-count": "Q4",
-    "queue-wait": "Q3",
-}
 CONDITIONS = {
     "value": kv_transactions.VALUE,
     "revision": kv_transactions.REVISION,
@@ -128,6 +121,9 @@ _ENCODERS: dict[str, Callable[..., bytes]] = {
     "set-quota": kv_quota.set_quota,
     "incr": lambda *fields: Increment(*fields).encode(),
     "set-ttl": lambda *fields: SetTtl(*fields).encode(),
+    "hit": lambda *fields: Hit(*fields).encode(),
+    "use": lambda key: Use(key).encode(),
+    "get-used": lambda key: kv_commands.GET_USED + key,
     "set-budget": kv_quota.set_budget,
     "full-usage": lambda: kv_commands.FULL_USAGE,
     "usage": kv_commands.usage,
@@ -165,10 +161,11 @@ class Oracle:
         sets_up: whether leaders set up the store.
         scan_share: share of the commands after which a replica answers a query from `probe`.
         probe: returns a query for a state; by default for all keys, which forces the replica to sort them.
-        derived: by state, what the first replica that took a snapshot there had derived from its contents.
+        derived: by state and history, what the first replica that took a snapshot there had derived from its contents.
         level_5_from_ms: the log time at which the store switches to feature level 5, unless the log does so earlier.
             Under faults, a cluster seldom hears from all members and raises its level in time.
         level_7_from_ms: likewise for level 7.
+        time_from_ms: the log time before which the store misses its `TIME` entries, like one with an earlier log.
         meanings: maps encoded bytes to the model's command or query.
     """
 
@@ -178,7 +175,7 @@ class Oracle:
         self.is_cache = self.is_hostile and rng.fork(" counters").happens(CACHE_SHARE)
         self.sets_up = rng.fork(" setup").happens(SETUP_SHARE)
         self.probe: Callable[[RandomSource, State], Command] = lambda rng, state: _SCAN
-        self.derived: dict[int, dict[str, int]] = {}
+        self.derived: dict[tuple[int, int], dict[str, int]] = {}
         self.module = _small_store() if is_small or rng.happens(SMALL_SHARE) else kv
         self.has_queues = self.is_cache and self.module is not kv  # a full-size reserve would dwarf all snapshots
         self.states = [State(self.module)]
@@ -187,6 +184,7 @@ class Oracle:
         self.level_5_from_ms = rng.fork(" level").pick((0, 0, 1500, 3000, math.inf))
         self.level_7_from_ms = rng.fork(" level 7").pick((0, 0, 1000)) if self.is_cache else math.inf
         self.level_5_from_ms = min(self.level_5_from_ms, self.level_7_from_ms)
+        self.time_from_ms = rng.fork(" time").pick((0, 0, 0, 1500, math.inf))
         self.meanings: dict[bytes, Command] = {}
         self._steps: dict[tuple[int, Command, int], tuple[int, Answer | None]] = {}
 
@@ -211,7 +209,8 @@ class Oracle:
     def step(self, number: int, step: Command, now_ms: int) -> tuple[int, Answer | None]:
         """Return the state after a step, and any result.
 
-        A step is a command, ("at level 7", command), ("expire", is_level_7), ("level 5",) or ("skip", count, floor).
+        A step is a command, ("at level 7", command), ("expire", is_level_7), ("level 5",), ("skip", count, floor) or
+        ("time", term, earliest_ms, latest_ms).
         """
         key = number, step, now_ms
         if key not in self._steps:
@@ -220,6 +219,8 @@ class Oracle:
                 state = state.expire(now_ms, step[1])
             elif step[0] == "level 5":
                 state = state.at_level_5()
+            elif step[0] == "time":
+                state = state.at_time(*step[1:])
             elif step[0] == "skip":
                 state = state.skip(*step[1:])
             elif step[0] == "at level 7":
@@ -241,6 +242,11 @@ class Oracle:
                 values |= {key: value for at, key, value in after.changes[len(before.changes) :] if at <= revision}
                 found.append({k: v for k, v in values.items() if v is not None and k.startswith(prefix)})
         return found
+
+    def was_overdue(self, key: bytes, value: bytes) -> bool:
+        """Whether a key with this value has counted as gone before the revision that deletes it."""
+        items = ((state.items.get(key), state.overdue) for state in self.states)
+        return any(item and item.value == value and item.lease in overdue for item, overdue in items)
 
 
 class CheckedStore:
@@ -298,6 +304,20 @@ class CheckedStore:
             self.expected = self._oracle.states[self._number]
             self._note_jump(before)
 
+    def __quorate_time__(self, term: int, earliest_ms: int, latest_ms: int) -> None:
+        """Pass on the bounds in a `TIME` entry, and check what expires by them."""
+        if self.now_ms >= self._oracle.time_from_ms:
+            self.store.__quorate_time__(term, earliest_ms, latest_ms)
+            self._step(("time", term, earliest_ms, latest_ms))
+            self._expire()
+
+    def __quorate_awaits_time__(self, term: int) -> bool:
+        """Return and check whether reads must wait for a `TIME` entry."""
+        awaits = self.store.__quorate_awaits_time__(term)
+        if awaits != self.expected.awaits_time(term):
+            raise InvariantError("C6", f"in term {term}, the store is wrong about whether it awaits the time")
+        return awaits and (self.expected.clock is not None or not self._oracle.time_from_ms)
+
     def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:
         """Return and check the setup command that is due. Only a new cluster gets the default quota."""
         needs_quota = self._is_new and level >= 5 and not self.expected.quota
@@ -317,10 +337,11 @@ class CheckedStore:
         result = self.store.apply(command)
         known = len(self._oracle.states)
         expected = self._step(("at level 7", meaning) if self._level >= 7 else meaning)
-        _compare(meaning, result, expected)
+        check_answer(meaning, result, expected)
         # Once per new state is enough, because replicas compare their encoded results.
         if self._number == known:
             self._check_encoding(result)
+            self._check_groups()
         if not self.expected.revision and self.expected.items:
             self._has_uncounted = True
         self._check_usage()
@@ -358,12 +379,15 @@ class CheckedStore:
             self.__quorate_level__(7)
         self.now_ms = now_ms
         self.store.pass_time(now_ms)
+        self._expire()
+
+    def _expire(self) -> None:
         due_ms = self.expected.due_ms
-        if due_ms is not None and due_ms <= now_ms:
+        if due_ms is not None and due_ms <= self.now_ms:
             self._step(("expire", self._level >= 7))
         if self.store.revision != self.expected.revision:
             found = f"{self.store.revision} instead of {self.expected.revision}"
-            raise InvariantError("C6", f"at log time {now_ms} ms the store has revision {found}")
+            raise InvariantError("C6", f"at log time {self.now_ms} ms the store has revision {found}")
         self._check_usage()
 
     def _check_usage(self) -> None:
@@ -378,12 +402,16 @@ class CheckedStore:
             found = f"{store.eviction_usage()} instead of {expected.eviction_usage}"
             raise InvariantError("C6", f"the evictable keys' size, budget and evictions are {found}")
 
+    def _check_groups(self) -> None:
+        found = self.store.group_usage()
+        expected = group_usage(self.expected, [name for name, *_ in found])
+        if found != expected:
+            raise InvariantError("C6", f"the groups of evictable keys are {found} instead of {expected}")
+
     def due_ms(self) -> int | None:
         """Return and check the log time at which the next lease expires."""
         due_ms = self.store.due_ms()
-        expected_ms = self.expected.due_ms
-        if expected_ms is not None and any(lease.is_exempt for lease in self.expected.leases.values()):
-            expected_ms = min(expected_ms, self.now_ms + 60_000)
+        expected_ms = self.expected.due_ms if self.expected.leases else None
         if expected_ms is not None:
             expected_ms = max(expected_ms, self.now_ms + 1)
         if due_ms != expected_ms:
@@ -414,7 +442,7 @@ class CheckedStore:
         # An embedded member looks for schedules with a range query of its own.
         meaning = self._oracle.meanings.get(query) or ("range", *kv_ranges.decode(query))
         result = self.store.read(query)
-        _compare(meaning, result, self.expected.read(meaning, self.now_ms))
+        check_answer(meaning, result, self.expected.read(meaning, self.now_ms))
         return result
 
     def watcher(self, query: bytes) -> Callable[[], Result | None]:
@@ -426,7 +454,7 @@ class CheckedStore:
             self._level
             and self._has_uncounted
             and meaning[3] <= 1
-            and _is_refused(self.expected, self.store.watcher(query))
+            and is_refused(self.expected, self.store.watcher(query))
         ):
             return self.store.watcher(query)
         # Some watchers hide that they can wake the node, so that it polls them as it does those of users' machines.
@@ -445,18 +473,19 @@ class CheckedStore:
 
     def _check_bookkeeping(self) -> None:
         """Check the summaries, and that what one replica counts incrementally equals what a restored one computes."""
-        history, expected = self.store.history, self.expected
+        expected = self.expected
         names = "_bytes", "_previous_bytes", *(("_older_bytes", "_horizon") if expected.is_level_5 else ())
-        found = {name: getattr(history, name) for name in names}
-        known = self._oracle.derived.setdefault(self._number, found)
-        if found != known or history._previous_bytes > expected.limits.kv_history.MAX_PREVIOUS_BYTES:
-            raise InvariantError("N4", f"the history exceeds its limit, or counts {found} here and {known} elsewhere")
-        checkpoints = *(summary.first for summary in history.summaries), history.checkpoint
-        if expected.is_level_5 and checkpoints != expected.checkpoints:
-            raise InvariantError("C7", f"the history has checkpoints {checkpoints} instead of {expected.checkpoints}")
-        index = history.index
-        if not index.watchers and (index._by_key or index._by_prefix or index._lengths):
-            raise InvariantError("C7", "watches that have ended remain in the index")
+        for part, history in enumerate(self.store.history.parts_for(b"", True)):
+            found = {name: getattr(history, name) for name in names}
+            known = self._oracle.derived.setdefault((self._number, part), found)
+            if found != known or history._previous_bytes > expected.limits.kv_history.MAX_PREVIOUS_BYTES:
+                raise InvariantError("N4", f"a history exceeds its limit, or counts {found} here and {known} elsewhere")
+            checkpoints = *(summary.first for summary in history.summaries), history.checkpoint
+            if expected.is_level_5 and checkpoints != (due := expected.histories[part].checkpoints):
+                raise InvariantError("C7", f"a history has checkpoints {checkpoints} instead of {due}")
+            index = history.index
+            if not index.watchers and (index._by_key or index._by_prefix or index._lengths):
+                raise InvariantError("C7", "watches that have ended remain in the index")
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Restore the store. `SnapshotMachine` takes a snapshot right afterwards, which checks the restored state."""
@@ -467,6 +496,7 @@ class CheckedStore:
         revisions = [item.revision for item in self.expected.items.values()]
         self._has_uncounted = not self.expected.revision or 1 in revisions
         self.check_queues()
+        self._check_groups()
         self._note_jump(before)
 
     def _note_jump(self, before: State) -> None:
@@ -486,7 +516,7 @@ class CheckedStore:
             if meaning[0] == "changes":
                 self.watcher(query)()
             elif meaning[0] == "malformed":
-                _compare(meaning, self.store.watcher(query)(), ("invalid", None))
+                check_answer(meaning, self.store.watcher(query)(), ("invalid", None))
         if self._slow_snapshot is not None:
             pieces = self._oracle.rng.pick((0, 1, 2, 4, 16))
             if len(list(islice(self._slow_snapshot, pieces))) < pieces:
@@ -494,13 +524,6 @@ class CheckedStore:
 
     def _checked_snapshot(self, which: str) -> Iterator[bytes]:
         return _checked_pieces(self._number, self.store.snapshot(), self.expected, which)
-
-
-def _compare(command: Command, result: Result | None, expected: Answer | None) -> None:
-    found = result and (result.outcome, result.value)
-    if found != expected:
-        promise = _PROMISES.get(command[0], "C6")
-        raise InvariantError(promise, f"the store answers {command} with {found} instead of {expected}")
 
 
 def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: str) -> Iterator[bytes]:
@@ -511,8 +534,11 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
         yield piece
     rest = b"".join(read)
     for name, section in state.snapshot.items():
+        # The details that follow a history's changes are checked through the watchers of restored replicas.
         if name == "keys" and state.is_level_5:
-            rest = rest[-len(section) :]  # the history's details are checked through the watchers of restored replicas
+            rest = rest[-len(section) :]
+        elif name == "evictable changes":
+            rest = rest[rest.find(section) :]
         if not rest.startswith(section) or (name == "keys" and rest != section):
             raise InvariantError("N4", f"a snapshot {which} has the wrong {name} section, at revision {state.revision}")
         rest = rest[len(section) :]
@@ -520,177 +546,3 @@ def _checked_pieces(number: int, pieces: Iterable[bytes], state: State, which: s
     sizes = sorted(32 + len(item.key + item.value) for item in state.items.values())
     if sizes and len(read[-1]) > sum(sizes[-state.limit("kv_commands", "PIECE_BYTES") :]):
         raise InvariantError("N11", f"a snapshot {which} encodes {len(read[-1])} bytes of keys in one step")
-
-
-def _is_refused(state: State, poll: Callable[[], Result | None]) -> bool:
-    """Whether a watch after a read at revision 0 is refused. It must be if a key was written before counting began."""
-    result = poll()
-    if result is not None and result.outcome == COMPACTED:
-        return True
-    if any(item.revision <= 1 for item in state.items.values()):
-        raise InvariantError("C7", "a watch from revision 1 silently omits changes that have no revision")
-    return False
-
-
-# Checks the store's watchers against the model (contract C7).
-
-
-class Event(NamedTuple):
-    """A change with its details. `step` identifies the atomic step that made it; None below feature level 5."""
-
-    revision: int
-    key: bytes
-    value: bytes | None
-    previous: bytes | None
-    step: int | None
-
-
-def events_between(before: State, after: State) -> tuple[Event, ...]:
-    """Return the events of the step that led from one state of the model to another."""
-    events = []
-    written: dict[bytes, bytes | None] = {}
-    for revision, key, value in after.changes[len(before.changes) :]:
-        previous = written.get(key, before.items[key].value if key in before.items else None)
-        events.append(Event(revision, key, value, previous, before.revision if after.is_level_5 else None))
-        written[key] = value
-    return tuple(events)
-
-
-class CheckedWatcher:
-    """Checks each result of a watcher, including the decision to keep waiting. It is polled after every change."""
-
-    def __init__(self, replica: CheckedStore, query: Command) -> None:
-        self._replica = replica
-        self._query = query
-        self._flags: int = query[4] if query[4:] else 0
-        self._watcher = self._new_watcher()
-
-    def _new_watcher(self) -> Any:
-        return self._replica.store.watcher(encode(self._query))
-
-    def __call__(self) -> Result | None:
-        result: Result | None = self._watcher()
-        self._check(result)
-        if result is not None and result.outcome == DONE:  # the next call continues from there
-            self._query = *self._query[:3], result.value[0], self._flags
-        return result
-
-    def _check(self, result: Result | None) -> None:
-        state, events = self._replica.expected, self._replica.events
-        _, key, is_prefix, start = self._query[:4]
-        since = events[bisect_left(events, (start,)) :]
-        pending = [event for event in since if event.key == key or (is_prefix and event.key.startswith(key))]
-        if result is None:
-            if pending:
-                raise self._violation(f"keeps waiting, and misses {pending}")
-        elif result.outcome == DONE:
-            stop, found = result.value
-            if not start < stop <= max(state.revision, 1) + 1:
-                raise self._violation(f"returns {stop} as the next revision, which is out of range")
-            expected = [change for change in self._changes(pending) if change[0] < stop]
-            if found != expected:
-                raise self._violation(f"gets {found} instead of {expected}")
-            sizes = [64 + sum(len(part or b"") for part in change[1:4]) for change in found]
-            limits = state.limits.kv_history
-            if len(found) > limits.MAX_REPORTED or sum(sizes[:-1]) >= limits.MAX_REPORTED_BYTES:
-                raise self._violation(f"gets {found}, which is too much for one response")
-            is_full = len(found) == limits.MAX_REPORTED or sum(sizes) >= limits.MAX_REPORTED_BYTES
-            if not found and (pending or self._is_known_quiet(state.checkpoints[-2:])):
-                raise self._violation("gets a progress response that it does not need")
-            has_jumped = any(to >= start for to in self._replica.jumps)
-            if len(found) < len(pending) and not (is_full or Exemption.REPLACED_HISTORY.covers(has_jumped)):
-                raise self._violation(f"gets only {found}, although more would fit")
-            if self._flags & PREVIOUS and any(is_last is None for *_, is_last in found):
-                raise self._violation("gets previous values from before they were recorded")
-        elif (result.outcome, result.value) == (COMPACTED, state.first_kept) and start < state.first_kept:
-            if not pending and self._is_known_quiet(state.checkpoints):
-                raise self._violation("is compacted, although the summaries show that its key has not changed")
-        elif not (self._flags & PREVIOUS and pending and self._lacks_previous(pending[0], since, result)):
-            raise self._violation(f"gets {result} instead of the changes it is watching for")
-
-    def _is_known_quiet(self, checkpoints: tuple[int, ...]) -> bool:
-        """Whether the summaries between these checkpoints must show that nothing has changed for this watch."""
-        _, key, is_prefix, start = self._query[:4]
-        if not checkpoints or start < checkpoints[0]:
-            return False
-        # A summary may confuse a prefix with the keys around it.
-        return not is_prefix or all(event.key[: len(key)] > key for event in self._replica.events)
-
-    def _changes(self, pending: list[Event]) -> list[tuple[Any, ...]]:
-        if not self._flags & DETAILED:
-            return [event[:3] for event in pending]
-        last_of_step = {event.step: event for event in pending}
-        return [
-            (
-                *event[:3],
-                event.previous if self._flags & PREVIOUS else None,
-                None if event.step is None else last_of_step[event.step] is event,
-            )
-            for event in pending
-        ]
-
-    def _lacks_previous(self, event: Event, since: tuple[Event, ...], result: Result) -> bool:
-        """Whether the store may report with this error that it does not have an event's previous value."""
-        if event.step is None:
-            return result.outcome == INVALID
-        size_bytes = sum(len(later.previous or b"") for later in since if later.revision >= event.revision)
-        is_over_budget = size_bytes > self._replica.kept_previous_bytes
-        return is_over_budget and result.outcome == COMPACTED and result.value > event.revision
-
-    def _violation(self, what: str) -> InvariantError:
-        return InvariantError("C7", f"at revision {self._replica.expected.revision}, {self._query} {what}")
-
-
-class WakingWatcher(CheckedWatcher):
-    """A `CheckedWatcher` that is polled only when the store wakes it."""
-
-    _waiting_since: int | None = None  # the number of the replica's `jumps` when the watcher was last polled
-
-    def __call__(self) -> Result | None:
-        result = super().__call__()
-        jumps, start = self._replica.jumps, self._query[3]
-        may_be_behind = self._waiting_since is None or any(to >= start for to in jumps[self._waiting_since :])
-        if self._is_compacted(result) and not may_be_behind:
-            raise self._violation("is compacted while it waits: its next revision was discarded")
-        self._waiting_since = len(jumps) if result is None else None
-        return result
-
-    def start_waking(self, wake: Callable[[], None]) -> None:
-        self._watcher.start_waking(wake)
-
-    def stop_waking(self) -> None:
-        self._watcher.stop_waking()
-
-    def check_waiting(self) -> None:
-        """Check that the watcher has missed nothing, and that its client could resume if it lost this member."""
-        self._check(None)
-        if self._is_compacted(self._new_watcher()()):
-            raise self._violation("got no progress response, and could not resume on another member")
-
-    def _is_compacted(self, result: Result | None) -> bool:
-        # A watch from revision 1 is also refused once a change has been made without a revision.
-        return result is not None and result.outcome == COMPACTED and self._query[3] > 1
-
-
-class QueueWatcher:
-    """Checks each result of a watcher that waits for a job in one of some queues."""
-
-    def __init__(self, replica: CheckedStore, names: tuple[bytes, ...], watcher: Any) -> None:
-        self._replica = replica
-        self._names = names
-        self._watcher = watcher
-        self.start_waking = watcher.start_waking
-        self.stop_waking = watcher.stop_waking
-
-    def __call__(self) -> Result | None:
-        result: Result | None = self._watcher()
-        self._check(result)
-        return result
-
-    def check_waiting(self) -> None:
-        """Check that the watcher has missed no job."""
-        self._check(None)
-
-    def _check(self, result: Result | None) -> None:
-        ready = sorted({name for name in self._names if Queue(self._replica.expected, name).ready()})
-        _compare(("queue-wait", self._names), result, (DONE, ready) if ready else None)

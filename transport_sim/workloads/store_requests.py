@@ -8,7 +8,7 @@ from quorate.raft.machines.kv_history import DETAILED, PREVIOUS
 from quorate.transport_sim.world.rng import RandomSource
 
 from .store import Oracle
-from .store_model import EVICTABLE, Command, Item
+from .store_model import CLAIMS, EVICTABLE, Command, Item
 
 KEYS = (b"a", b"a/", b"a/1", b"a/2", b"a/3", b"a/\xff", b"a0", b"b/1", b"b/2", b"b/3", b"z", b"\xff")
 PREFIXES = (b"", b"", b"a", b"a/", b"b/")
@@ -18,6 +18,14 @@ TTLS_MS = (100, 100, 300, 1000)
 FREE_BYTES = (-200, 0, 2, 170, 400, 700, None, None)  # what a new quota leaves; None removes the quota
 EVICTABLE_KEYS = tuple(EVICTABLE + name for name in (b"p/1", b"p/2", b"p/3", b"p/4/", b"s/1", b"s/2", b"x", b"y"))
 BUDGETS = (1, 1400, 2100, 2100, 2800, 3500, None)  # such a key takes about 700 bytes
+PAGES = tuple(EVICTABLE + name for name in (b"cache/1", b"cache/2", b"cache/3", b"cache:b/1", b"tasks/1", b"x"))
+SESSIONS = tuple(EVICTABLE + name for name in (b"sessions/1", b"sessions/2", b"sessions/3", b"sessions/4", b"tasks/1"))
+LIMITS = tuple(EVICTABLE + b"limits/" + name for name in (b"a/window", b"b/window", b"a/total", b"a/used/1"))
+CACHE_KEYS = (EVICTABLE_KEYS, PAGES, SESSIONS, LIMITS, (*PAGES[:2], *SESSIONS[:2], *LIMITS[:2]))
+"""A run draws one of these, since keys compete only if there are few others."""
+CLAIM = CLAIMS + b"tick"  # its TTL counts log time alone
+JUMPS_MS = (-(10**9), -400, -60, 0, 60, 150, 400, 400, 2000, 10**9)
+SPREADS_MS = (0, 0, 0, 30, 500)
 
 
 class StoreRequests:
@@ -28,11 +36,21 @@ class StoreRequests:
         self._keys = keys
         self._sets_quotas = sets_quotas
         self._values = 0
+        self._sessions = [key for key in keys if key in SESSIONS]
+        self._windows = [key for key in keys if key in LIMITS[:2]]
+
+    def bounds(self, rng: RandomSource) -> tuple[int, int]:
+        """Return the bounds for a `TIME` entry after a downtime, or after clocks were set in either direction."""
+        clock = self._oracle.states[-1].clock
+        earliest_ms = rng.pick(JUMPS_MS) + (clock.origin_ms + clock.earliest_ms if clock else 0)
+        return earliest_ms, earliest_ms + rng.pick(SPREADS_MS)
 
     def range_query(self, rng: RandomSource) -> Command:
         return "range", rng.pick((*PREFIXES, *KEYS[::3])), rng.pick((None, rng.pick(KEYS))), rng.pick((1, 3, 1000))
 
     def query(self, rng: RandomSource) -> Command:
+        if self._oracle.is_cache and rng.happens(0.3):
+            return "get-used", rng.pick(self._keys)
         lease = self._lease(rng)
         leases = "leases", rng.pick((0, lease)), rng.pick((lease, 2**62)), rng.pick(PREFIXES)
         usage = "full-usage" if self._oracle.is_cache and rng.happens(0.5) else "usage"
@@ -40,7 +58,8 @@ class StoreRequests:
 
     def changes(self, rng: RandomSource, revision: int) -> Command:
         is_prefix = rng.happens(0.6)
-        key = rng.pick((*PREFIXES, QUIET, b"!") if is_prefix else (*self._keys, QUIET))
+        prefixes = (*PREFIXES, QUIET, b"!", *((b"quorate/", EVICTABLE + b"s") if self._oracle.is_cache else ()))
+        key = rng.pick(prefixes if is_prefix else (*self._keys, QUIET))
         return "changes", key, is_prefix, revision, rng.pick((0, DETAILED, DETAILED | PREVIOUS))
 
     def _lease(self, rng: RandomSource) -> int:
@@ -52,6 +71,18 @@ class StoreRequests:
         if rng.happens(0.15):
             return "set-budget", rng.pick(BUDGETS)
         key = rng.pick(self._keys)
+        if rng.happens(0.6 if self._sessions else 0.05):
+            key = rng.pick((*self._sessions, key))
+            return ("use", key) if key in self._oracle.states[-1].items else ("put", key, self._value(rng))
+        if rng.happens(0.7 if self._windows else 0.1):
+            key = rng.pick((*self._windows * 3, key))
+            return (
+                "hit",
+                key,
+                rng.pick((100, 300, 300, 1000)),
+                rng.pick((0, 1, 1, 1, 2, 2**47)),
+                rng.pick((3, 9, 2**48 - 1)),
+            )
         ttl_ms = rng.pick((0, 0, *TTLS_MS))
         if rng.happens(0.3):
             return "set-ttl", key, ttl_ms
@@ -80,6 +111,11 @@ class StoreRequests:
         conditions = tuple(self._condition(rng) for _ in range(rng.between(0, 2)))
         then, otherwise = (tuple(self._operation(rng) for _ in range(rng.between(0, 4))) for _ in range(2))
         return "transaction", conditions, then, otherwise
+
+    def expiring(self, rng: RandomSource) -> Command:
+        """Return a command after which more keys expire together than one entry removes."""
+        ttl_ms = rng.pick(TTLS_MS)
+        return "transaction", (), tuple(("put-ttl", key, b"2", ttl_ms) for key in rng.shuffle(self._keys)[:8]), ()
 
     def _condition(self, rng: RandomSource) -> Command:
         key = rng.pick(self._keys)

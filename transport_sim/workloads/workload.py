@@ -12,6 +12,7 @@ from quorate.raft.config import Config
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.raft.errors import EntryTooLarge, OutcomeUnknown
 from quorate.raft.machines.kv import COMPACTED, DONE, INVALID, Result
+from quorate.raft.machines.session_commands import set_time
 from quorate.transport_sim.faults.injector import MAX_PAUSE_US
 from quorate.transport_sim.histories.budget import Budget, OutOfBudget
 from quorate.transport_sim.histories.models import problem_of
@@ -27,7 +28,7 @@ from . import malformed, queue_requests
 from .requests import Request, SimClient
 from .store import CheckedStore, Oracle
 from .store_model import Command, State
-from .store_requests import EVICTABLE_KEYS, KEYS, StoreRequests
+from .store_requests import CACHE_KEYS, CLAIM, KEYS, StoreRequests
 
 MAX_OPERATIONS = 150
 """Maximum number of operations per process, which keeps the check of a long run fast."""
@@ -44,7 +45,9 @@ SHARE = 0.2  # share of the runs without hostile payloads that have `StoreClient
 MAX_STATES = 200  # hostile clients stop using the store when the model has this many, which bounds their cost
 MALFORMED_SHARE = 0.15
 QUOTA_SHARE = 0.5  # share of the runs with `StoreClients` in which they set quotas
-QUEUE_SHARE = 0.25  # of their commands, in runs with queues
+JUMP_SHARE = 0.15  # share of the bursts of hostile clients that begin with a `TIME` entry
+QUEUE_SHARE = 0.25  # of the commands of `StoreClients`, in runs with queues
+EXPIRING_SHARE = 0.04  # likewise, in hostile runs
 COUNTER_KEY = "counter"
 ADDERS = 3
 
@@ -72,7 +75,7 @@ class Workload:
         history: all operations on the registers.
         additions: those on a counter, which further processes increment if the store is used as a cache.
         clients: the processes.
-        hostile_payload: see `HostileClient.payload`.
+        hostile_payload, hostile_time: see `HostileClient.payload` and `HostileClient.time_entry`.
         pause_s: typical pause of a process between two operations, in seconds.
         undecided: number of keys whose history took too long to check.
     """
@@ -93,6 +96,7 @@ class Workload:
         if oracle.is_cache:
             self.clients += [self._add] * ADDERS
         self.hostile_payload = self._store_clients.hostile_payload
+        self.hostile_time = self._store_clients.hostile_time
         self.undecided = 0
         self._allowance_s = allowance_s
         self._slowest = 1 - drift_ppm / 1_000_000
@@ -243,7 +247,7 @@ class StoreClients:
         self._pause_s = pause_s
         keys: Sequence[bytes] = rng.shuffle(KEYS)[: rng.pick((3, 6, len(KEYS), len(KEYS)))]
         if oracle.is_cache:
-            keys = (*keys[:3], *EVICTABLE_KEYS)
+            keys = (*keys[:2], CLAIM, *rng.fork(" cache").pick(CACHE_KEYS))
         self._clock = clock
         self._hostile = rng.fork(" hostile")
         self._requests = StoreRequests(oracle, keys, rng.fork(" quota").happens(QUOTA_SHARE))
@@ -254,10 +258,19 @@ class StoreClients:
             return None
         return self._oracle.encode(self._damaged(self._hostile, self._command(self._hostile), malformed.COMMANDS))
 
+    def hostile_time(self) -> bytes | None:
+        """Sometimes return a `TIME` entry by which the clocks have jumped."""
+        if not self._oracle.is_hostile or len(self._oracle.states) > MAX_STATES:
+            return None
+        return set_time(*self._requests.bounds(self._hostile)) if self._hostile.happens(JUMP_SHARE) else None
+
     def _command(self, rng: RandomSource) -> Command:
         if self._oracle.has_queues and rng.happens(QUEUE_SHARE):
             return queue_requests.command(rng, self._oracle.states[-1], direct_share=0.1)
-        return self._requests.command(rng, is_plain=self._clock() < self.counting_from_s)
+        is_plain = self._clock() < self.counting_from_s
+        if self._oracle.is_hostile and not is_plain and rng.happens(EXPIRING_SHARE):
+            return self._requests.expiring(rng)
+        return self._requests.command(rng, is_plain)
 
     def _probe(self, rng: RandomSource, state: State) -> Command:
         changes = self._requests.changes(rng, max(state.revision + 2 - rng.long_tailed(0, 8), 1))
@@ -265,8 +278,8 @@ class StoreClients:
         return self._damaged(rng, query, malformed.QUERIES)
 
     def _damaged(self, rng: RandomSource, request: Command, invalid: Sequence[bytes]) -> Command:
-        """Sometimes return a malformed request instead. No valid request begins with another one."""
-        if not rng.happens(MALFORMED_SHARE):
+        """Sometimes return a malformed request instead. Only a "get-used" begins with another valid request."""
+        if not rng.happens(MALFORMED_SHARE) or request[0] == "get-used":
             return request
         data = self._oracle.encode(request)
         damaged = data[: rng.between(0, len(data) - 1)], data + b"\0"

@@ -19,7 +19,7 @@ from quorate.actors.runtime.slices import RUN_ITEMS
 from quorate.raft.machines import result_codec
 from quorate.raft.machines.capabilities import Capabilities
 from quorate.raft.machines.snapshot_reader import Reader
-from quorate.transport_sim.hash_seeds.replay import Journal, digest
+from quorate.transport_sim.hash_seeds.replay import STORE_LEVEL, STORE_TIME, Journal, call, digest
 
 from .agreement import OF_VERSION, Agreement, Answer, MachineVersions
 from .captures import Captures, at_once, in_runs_of
@@ -127,8 +127,11 @@ class Machine:
             self.skip_numbers: Callable[..., None] = inner.skip_numbers
         if can.watcher is not None:
             self.watcher = self._watcher
-        if can.method("__quorate_level__") is not None:
+        if can.typed is None and can.use_level is not None:
             self.__quorate_level__ = self._use_level
+        if can.timed is not None and can.clocked is not None:
+            self.__quorate_time__ = self._set_time
+            self.__quorate_awaits_time__ = self._awaits_time
 
     @property
     def store(self) -> Any:
@@ -158,9 +161,21 @@ class Machine:
         return None if payload is None else addressed("setup-0", payload)
 
     def _use_level(self, level: int) -> None:
-        self.inner.__quorate_level__(level)
+        call(self.inner, STORE_LEVEL, level)
         if self._journal is not None:
-            self._journal.add("__quorate_level__", level, self._position + 1)  # part of the next entry's step
+            self._journal.add(STORE_LEVEL, level, self._position + 1)  # part of the next entry's step
+
+    def _set_time(self, term: int, earliest_ms: int, latest_ms: int) -> None:
+        """Pass on a `TIME` entry. It keeps the position that its `pass_time` has reached."""
+        self.check_is_whole("gets the time of day")
+        self.is_changed = True
+        self._measure(TIME, call, self.inner, STORE_TIME, (term, earliest_ms, latest_ms))
+        if self._journal is not None:
+            self._journal.add(STORE_TIME, (term, earliest_ms, latest_ms), self._position)
+
+    def _awaits_time(self, term: int) -> bool:
+        store = Capabilities(self.inner).clocked
+        return store is not None and store.__quorate_awaits_time__(term)
 
     def _use_version(self, version: int) -> None:
         self.in_force = version
@@ -545,6 +560,14 @@ class RecordingStore:
 
     def __quorate_level__(self, level: int) -> None:
         self.inner.__quorate_level__(level)
+
+    def __quorate_time__(self, term: int, earliest_ms: int, latest_ms: int) -> None:
+        self._machine.check_is_whole("gets the time of day")
+        self._machine.is_changed = True
+        self.inner.__quorate_time__(term, earliest_ms, latest_ms)
+
+    def __quorate_awaits_time__(self, term: int) -> bool:
+        return bool(self.inner.__quorate_awaits_time__(term))
 
     def apply(self, command: bytes) -> Answer:
         """Apply a command that `addressed` has wrapped."""

@@ -8,7 +8,7 @@ from importlib import import_module
 from types import ModuleType
 
 
-def with_limits(module: ModuleType, limits: Mapping[str, Mapping[str, int]]) -> ModuleType:
+def with_limits(module: ModuleType, limits: Mapping[str, Mapping[str, object]]) -> ModuleType:
     """Import a copy of a module and its siblings, leaving the originals unaffected.
 
     `limits` holds the constants of each sibling. List a sibling before those that import its constants.

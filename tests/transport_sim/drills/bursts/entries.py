@@ -19,7 +19,8 @@ from quorate.transport_sim.checks.session_tables import SessionTables
 from quorate.transport_sim.workloads import malformed
 from quorate.transport_sim.workloads.store import encode, small
 from quorate.transport_sim.workloads.store_model import Command
-from quorate.transport_sim.workloads.store_requests import EVICTABLE_KEYS, KEYS
+from quorate.transport_sim.workloads.store_requests import EVICTABLE_KEYS, JUMPS_MS, KEYS
+from quorate.transport_sim.workloads.store_requests import LIMITS as LIMIT_KEYS
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -141,6 +142,9 @@ class EntryBurst(ABC):
         rng = self._rng
         if not self._sessions or rng.happens(0.3):
             return rng.pick((session_commands.register(), session_commands.open_as(FIRST_CHOSEN + rng.between(0, 2))))
+        if rng.happens(0.15):
+            earliest_ms = rng.pick(JUMPS_MS)
+            return session_commands.set_time(earliest_ms, earliest_ms + rng.pick((0, 30)))
         if rng.happens(0.45):
             operation = rng.pick((*[revocations.REVOKE] * 6, revocations.REINSTATE, revocations.LIST))
             return revocations.token_command(operation, "" if operation == revocations.LIST else rng.pick(TOKENS))
@@ -151,7 +155,7 @@ class EntryBurst(ABC):
 
     def _store_command(self, put_share: float) -> bytes:
         rng = self._rng
-        key = rng.pick((*KEYS[:3], *EVICTABLE_KEYS[:2]))
+        key = rng.pick((*KEYS[:3], EVICTABLE_KEYS[0], *LIMIT_KEYS[:2]))
         if rng.happens(put_share):
             return encode(("put", key, b"v" * rng.between(0, 9)))
         with_ttl = "transaction", (), (("put-ttl", key, b"", 100), ("put-ttl", b"t", b"", 100)), ()
@@ -166,7 +170,8 @@ class EntryBurst(ABC):
 
     def _apply(self, commands: list[bytes]) -> None:
         for data in commands:
-            if not data.startswith(revocations.PREFIX):  # the model shares the decoder, and would refuse them too
+            # The model shares the decoder, and would refuse them too.
+            if data[0] not in (session_commands.TOKENS, session_commands.TIME):
                 check_equal("C1", "the kind of a decoded command", session_commands.decode(data).kind, data[0])
         self._apply_entries([self._entry(data) for data in commands])
 

@@ -32,6 +32,8 @@ def check_arguments(rng: RandomSource, request: Command) -> None:
     if request[0] == "transaction" and rng.happens(0.2):
         operations = rng.pick(([("get", b"k", None, 0)] * 129, [("put", b"k", _ZEROS, 0)] * 32))
         variants = [(*request[:3], operations)]
+    elif request[0] == "hit":
+        variants = [variant for variant in variants if variant[4] != 2**63]  # a higher limit counts as the highest
     elif request[0] == "queue-add":
         variants = [(*request[:4], [NewJob(value=_TOO_LONG)])]
     for variant in rng.shuffle(variants)[:4]:
@@ -121,13 +123,15 @@ def check_snapshots(rng: RandomSource, store: KeyValue, state: State) -> None:
 def _inconsistent(data: bytes, state: State) -> Iterator[tuple[str, bytes]]:
     """Yield snapshots with one mistake each that a random byte would seldom make."""
     yield "a further byte", data + b"\1"
-    yield "a later format", b"\0\0\4" + data[3:]
+    yield "a later format", b"\0\0\5" + data[3:]
     if not state.is_level_5:
         return
-    head, leases, changes, keys = state.snapshot.values()
+    head, leases, changes, *_, keys = state.snapshot.values()
     details = data[len(head + leases + changes) : -len(keys)]
     lease = b"\xff" * 24
-    for what, rows in ("a lease twice", [lease + b"\0"] * 2), ("an unknown kind of lease", [lease + b"\3"]):
+    lead = bytes(8) if state.clock else b""
+    twice, unknown = [lease + b"\0" + lead] * 2, [lease + b"\3" + lead]
+    for what, rows in ("a lease twice", twice), ("an unknown kind of lease", unknown):
         count = (len(state.leases) + len(rows)).to_bytes(8)
         yield what, b"".join((head, leases[:8], count, *rows, leases[16:], changes, details, keys))
     yield "a checkpoint before its changes", head + leases + changes + bytes(8) + details[8:] + keys

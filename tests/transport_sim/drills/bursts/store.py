@@ -6,14 +6,23 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.raft.features import FEATURE_LEVEL
+from quorate.raft.features import FEATURE_LEVEL, TIME_LEVEL
 from quorate.raft.machines.errors import OutOfBounds
 from quorate.raft.machines.kv import DONE
 from quorate.raft.machines.kv_ranges import after_prefix
 from quorate.transport_sim.workloads import queue_requests
-from quorate.transport_sim.workloads.store import FIRST_COMMAND, CheckedStore, Oracle, WakingWatcher, small
+from quorate.transport_sim.workloads.store import FIRST_COMMAND, CheckedStore, Oracle, small
+from quorate.transport_sim.workloads.store_checks import WakingWatcher
 from quorate.transport_sim.workloads.store_model import Command
-from quorate.transport_sim.workloads.store_requests import EVICTABLE_KEYS, KEYS, StoreRequests
+from quorate.transport_sim.workloads.store_requests import (
+    CACHE_KEYS,
+    CLAIM,
+    EVICTABLE_KEYS,
+    KEYS,
+    LIMITS,
+    SESSIONS,
+    StoreRequests,
+)
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.rng import RandomSource
 
@@ -61,35 +70,47 @@ class Watch:
 
 
 class StoreBurst:
-    """One replica applies the commands. Now and then a lagging one restores its snapshot and takes over."""
+    """One replica applies the commands. Now and then a lagging one restores its snapshot and takes over.
+
+    Their snapshots must equal those of a store that has applied every entry, and has restored nothing.
+    """
 
     steps = 36
     keys: Sequence[bytes] = KEYS[:6]
     is_cache = False
     quota_share = 0.5
     restore_share = 0.06
+    time_shares: Sequence[float] = (0.0, 0.05, 0.2)  # of the entries; a burst draws one
 
     def __init__(self, rng: RandomSource) -> None:
         self._rng = rng
         self._oracle = oracle = Oracle(rng, is_small=True)
         oracle.level_5_from_ms = math.inf
+        oracle.time_from_ms = 0
         oracle.is_cache = self.is_cache
         self._requests = StoreRequests(oracle, self.keys, rng.happens(self.quota_share))
         self._replica = CheckedStore(oracle, 1)
+        self._unbroken = oracle.module.KeyValue()
+        self._time_share = rng.pick(self.time_shares)
+        self._term = 1
         self._watches: list[Watch] = []
         self._lagging: tuple[CheckedStore, list[Watch]] = CheckedStore(oracle, 1), []
         self._was_reset = False  # whether all watchers may have been woken since the last poll
         self._last_result = self._replica.store.read(b"")
         self._level = FEATURE_LEVEL
-        self._now_ms = 0
+        self._now_ms = 1
 
     def step(self) -> None:
         rng = self._rng
         self._now_ms += rng.pick((0, 0, 1, 20, 50, 101))
         if not self._replica.expected.is_level_5:
             self._was_reset = True
-        self._replica.__quorate_level__(self._level)
-        self._replica.pass_time(self._now_ms)
+        for store in self._replica, self._unbroken:
+            store.__quorate_level__(self._level)
+            store.pass_time(self._now_ms)
+        if self._level >= TIME_LEVEL and rng.happens(self._time_share):
+            self._set_time()
+        self._replica.__quorate_awaits_time__(self._term + rng.happens(0.5))
         self._replica.due_ms()
         if rng.happens(0.2):
             self._watch()
@@ -117,12 +138,25 @@ class StoreBurst:
             watch.close()
         restored = CheckedStore(self._oracle, 1)
         restored.restore(self._replica.snapshot())
+        self._check_unbroken(restored)
         self._replica.drop_snapshot()
         self._replica.read(self._oracle.encode(("range", b"", None, 1000)))
         check_footprint("C6", self._replica.store, restored.store, _SPARE)
         check_tables(small("kv").tables_of(restored.store), restored.store)
         restored.store._reset()
         check_footprint("C12", restored.store, self._oracle.module.KeyValue(), {})
+
+    def _set_time(self) -> None:
+        self._term += self._rng.happens(0.5)
+        if self._replica.expected.clock is None:
+            self._was_reset = True
+        bounds = self._requests.bounds(self._rng)
+        for store in self._replica, self._unbroken:
+            store.__quorate_time__(self._term, *bounds)
+
+    def _check_unbroken(self, replica: CheckedStore) -> None:
+        found, expected = b"".join(replica.store.snapshot()), b"".join(self._unbroken.snapshot())
+        check_equal("N4", "the snapshot of a restored replica", found, expected)
 
     def _command(self) -> Command:
         if self._rng.happens(0.03):
@@ -137,7 +171,9 @@ class StoreBurst:
         return self._requests.changes(self._rng, max(revision, 1))
 
     def _apply(self, command: Command) -> None:
-        result = self._replica.apply(self._oracle.encode(command))
+        data = self._oracle.encode(command)
+        result = self._replica.apply(data)
+        check_equal("N4", "the result after a restore", result, self._unbroken.apply(data))
         check_comparison(result, self._last_result)
         self._last_result = result
         self._send_malformed(command, is_command=True)
@@ -145,7 +181,8 @@ class StoreBurst:
     def _read(self) -> None:
         query = self._query()
         self._replica.read(self._oracle.encode(query))
-        self._send_malformed(query, is_command=False)
+        if query[0] != "get-used":  # its key has no length
+            self._send_malformed(query, is_command=False)
 
     def _watch(self) -> None:
         query = self._blocking_query()
@@ -173,6 +210,7 @@ class StoreBurst:
             refusals.check_snapshots(rng, self._replica.store, self._replica.expected)
             successor.restore(chunked(rng, b"".join(self._replica.snapshot())))
         list(successor.snapshot())
+        self._check_unbroken(successor)
         self._lagging = self._replica, self._watches
         self._replica = successor
         self._watches = watches
@@ -180,7 +218,9 @@ class StoreBurst:
 
     def _skip_numbers(self) -> None:
         refusal("M14", "a skip beyond the last revision", OutOfBounds, self._replica.store.skip_numbers, 2**63)
-        self._replica.skip_numbers(10, self._rng.pick((0, 1000)))
+        floor = self._rng.pick((0, 1000))
+        for store in self._replica, self._unbroken:
+            store.skip_numbers(10, floor)
         self._was_reset = True
 
 
@@ -207,10 +247,26 @@ class WideBurst(StoreBurst):
 
 
 class CacheBurst(StoreBurst):
-    """Increments, changes of TTLs, and evictable keys."""
+    """Increments, changes of TTLs, hits, uses, and evictable keys."""
 
-    keys = (KEYS[0], b"quorate/other", *EVICTABLE_KEYS)
     is_cache = True
+    time_shares = (0.0, 0.1, 0.1, 0.3)
+
+    def __init__(self, rng: RandomSource) -> None:
+        self.keys = (KEYS[0], b"quorate/other", *rng.pick(CACHE_KEYS))
+        super().__init__(rng)
+
+
+class DowntimeBurst(StoreBurst):
+    """More keys expire at once than an entry removes, so that requests meet overdue ones."""
+
+    keys = (*KEYS[:4], CLAIM, SESSIONS[0], *LIMITS)
+    is_cache = True
+    quota_share = 0.2
+    time_shares = (0.3,)
+
+    def _command(self) -> Command:
+        return super()._command() if len(self._replica.expected.leases) > 2 else self._requests.expiring(self._rng)
 
 
 class QueueBurst(StoreBurst):
@@ -249,13 +305,15 @@ class UpgradeBurst(StoreBurst):
     """A store that begins as in release 0.1, and whose feature level rises."""
 
     steps = 14
-    keys = (*KEYS[:4], *EVICTABLE_KEYS[:2], b"quorate/queues/q/jobs/ready/ab")
+    keys = (*KEYS[:4], EVICTABLE_KEYS[0], SESSIONS[0], LIMITS[0], b"quorate/queues/q/jobs/ready/ab")
     restore_share = 0.15
+    time_shares = (0.0, 0.4, 0.4)
 
     def __init__(self, rng: RandomSource) -> None:
         super().__init__(rng)
         self._level = 1
-        self._replica.__quorate_level__(1)
+        for store in self._replica, self._unbroken:
+            store.__quorate_level__(1)
         self._watch()
         if rng.happens(0.2):
             self._replica.__quorate_setup__(1, True)
@@ -276,8 +334,8 @@ class UpgradeBurst(StoreBurst):
         rng = self._rng
         state = self._replica.expected
         if rng.happens(0.15):
-            later = ("set-ttl", KEYS[0], 100), ("set-budget", 700), queue_requests.command(rng, state, 0.0)
-            return rng.pick((FIRST_COMMAND, *later))
+            level_7 = ("set-ttl", KEYS[0], 100), ("set-budget", 700), queue_requests.command(rng, state, 0.0)
+            return rng.pick((FIRST_COMMAND, *level_7, ("hit", LIMITS[0], 100, 1, 2), ("use", SESSIONS[0])))
         return self._requests.command(rng, is_plain=not state.revision and rng.happens(0.8))
 
 
