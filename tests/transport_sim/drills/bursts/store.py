@@ -269,6 +269,22 @@ class DowntimeBurst(StoreBurst):
         return super()._command() if len(self._replica.expected.leases) > 2 else self._requests.expiring(self._rng)
 
 
+class WindowBurst(StoreBurst):
+    """Hits so close together that a window grows large, and that some are exactly a period old."""
+
+    steps = 24
+    keys = LIMITS[:2]
+    is_cache = True
+    quota_share = 0.0
+    time_shares = (0.3,)
+
+    def _command(self) -> Command:
+        rng = self._rng
+        if rng.happens(0.1):
+            return super()._command()
+        return "hit", self.keys[0], rng.pick((100, 101, 102, 121)), rng.between(1, 2), rng.pick((4, 99, 99))
+
+
 class QueueBurst(StoreBurst):
     """Producers and workers."""
 

@@ -43,6 +43,13 @@ def test_store_with_overdue_keys_agrees_with_its_model(seed):
         store.run(store.DowntimeBurst, rng)
 
 
+@pytest.mark.contract("C6")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_moving_windows_agree_with_the_model(seed):
+    for rng in sources(seed):
+        store.run(store.WindowBurst, rng)
+
+
 @pytest.mark.contract("Q1", "Q2", "Q4")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_queues_agree_with_their_model(seed):
