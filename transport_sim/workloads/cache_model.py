@@ -81,7 +81,7 @@ def tallied(state: Any, name: bytes, evictions: int, losses: int) -> Mapping[byt
     return {**state.tallies, name: (before[0] + evictions, before[1] + losses)}
 
 
-def group_usage(state: Any, chosen: Container[bytes]) -> list[tuple[bytes, int, int, int, int]]:
+def group_usage(state: Any, chosen: Container[bytes]) -> list[tuple[Any, ...]]:
     """Return the name, size, budget, evictions and losses of the groups.
 
     If they are many, only those with counters have a row, and a few that each member chooses for itself.

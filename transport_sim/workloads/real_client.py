@@ -333,10 +333,16 @@ def meaning_of(request: bytes) -> Command:
         return ("usage",)
     if request == kv_commands.FULL_USAGE:
         return ("full-usage",)
+    if request.startswith(kv_commands.GET_USED):
+        return "get-used", request.removeprefix(kv_commands.GET_USED)
     if request.startswith(kv_commands.UPDATE_PREFIX):
         update = kv_updates.decode(request)
         if isinstance(update, kv_updates.SetTtl):
             return "set-ttl", update.key, update.ttl_ms
+        if isinstance(update, kv_updates.Hit):
+            return "hit", update.key, update.ttl_ms, update.amount, update.limit
+        if isinstance(update, kv_updates.Use):
+            return "use", update.key
         return "incr", update.key, update.amount, update.ttl_ms, update.creates, update.maximum
     if code == kv_commands.CHANGES:
         key, flags, revision = kv_history.decode(request)
