@@ -458,13 +458,12 @@ class NodeConnection:
 
     def _open_channel(self) -> Carrier:
         network = self._network
-        kind: type[Channel] = Channel
+        arguments = self.address, network.resolve, self._server_keys, self._connect, network.loop
         if self._token is not None and not network.has_credentials and self._keys == [None]:
             if self.address.is_loopback:
-                kind = OptionalKeysChannel
-            else:
-                self._token = None  # elsewhere, only a member that others report with keys gets the account's
-        return kind(self.address, network.resolve, self._server_keys, self._connect, network.loop)
+                return OptionalKeysChannel(*arguments)
+            self._token = None  # elsewhere, the account's secret is only for members that others report with keys
+        return Channel(*arguments)
 
     def _server_keys(self) -> list[str | None]:
         return self._keys if self._token is None else [*self._token.server_keys]
