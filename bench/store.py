@@ -78,6 +78,7 @@ async def _fit(folder: Path, keys: int) -> tuple[int, int, int, int]:
         admitted = sum([await hit_each() for _ in range(HITS_EACH)])
         extra = await hit_each()
         store = member._state.node().store
+        assert isinstance(store, KeyValue)
         return next((admitted, extra, row[1], row[2]) for row in store.group_usage() if row[0] == b"limits")
 
 

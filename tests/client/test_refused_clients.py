@@ -75,6 +75,7 @@ def test_client_without_keys_is_told_that_keys_are_required(node, closing):
     assert "Give a token with --token-file" in told and "keys with --key-file and --server-key" in told
 
 
+@pytest.mark.contract("A10")
 def test_client_without_keys_does_not_take_an_open_port_for_its_member(tmp_path, closing):
     with LocalCluster(1, listen=True) as local:
         address = local.endpoints

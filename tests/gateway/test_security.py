@@ -179,6 +179,7 @@ def test_gateway_of_an_open_cluster_admits_other_accounts(tmp_path):
 
 
 @pytest.mark.linux
+@pytest.mark.contract("A10")
 def test_other_account_gets_in_with_its_own_token_or_the_gateways(local, endpoints, tmp_path):
     own = Token.create(account.secrets(), "web", "client").encode()
     (tmp_path / "token").touch(0o600)

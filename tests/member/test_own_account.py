@@ -14,6 +14,8 @@ from quorate.transport_zmq.security import account
 from tests.support.daemons import free_ports
 from tests.support.waiting import T
 
+pytestmark = pytest.mark.contract("A10")
+
 
 class Ports(NamedTuple):
     address: str

@@ -14,6 +14,8 @@ from quorate.system import accounts
 from quorate.transport_zmq.security import account
 from tests.support.accounts import OTHER, as_other_account
 
+pytestmark = pytest.mark.contract("A10")
+
 RACERS = 8
 
 

@@ -8,7 +8,7 @@ from tests.support.daemon_cluster import IDS, Daemons
 from tests.support.waiting import T
 from tests.upgrade.releases import PREVIOUS, TODAYS, released
 
-pytestmark = pytest.mark.contract("M10")
+pytestmark = pytest.mark.contract("M10", "A10")
 
 CLOSED = {"QUORATE_INSECURE_BIND": "false"}
 
