@@ -1,5 +1,7 @@
 """What Django does with the store: floods of pages, sessions and task results, beside what must survive them."""
 
+from functools import partial
+
 from quorate.client.store import updates
 from quorate.django.cache import entries, writes
 from quorate.django.cache.backend import MAX_STALENESS_S
@@ -127,7 +129,7 @@ class Sessions(Program):
 
     def actions(self):
         actions = [self._crawl, self._crawl, self._browse, self._browse]
-        return actions + [self._log_in] * (len(self._users) < USERS) + [self._visit] * self._is_crowded
+        return actions + [self._log_in] * (len(self._users) < USERS) + [self._visit] * 3 * self._is_crowded
 
     async def audit(self, worker):
         for key in self._users:
@@ -152,7 +154,7 @@ class Sessions(Program):
 
     async def _visit(self, worker):
         for key in await self._create(worker, 8, 14 * DAY_S):
-            await self._load(worker, key)
+            self.start(worker, partial(self._load, key=key))
 
     async def _log_in(self, worker):
         (key,) = await self._create(worker, 1, self.rng.pick((5, 3600, 14 * DAY_S, 60 * DAY_S)))

@@ -141,6 +141,11 @@ class Clocks:
 
     # Verdicts
 
+    @property
+    def is_reliable(self):
+        """Whether the cluster must know the time now."""
+        return self._reliable_from_s <= self._service.now_s()
+
     def may_have_passed(self, ttl_s, since):
         """Whether a TTL may have ended by now, if it began at a moment or later."""
         return self.now().fastest_s - since.fastest_s >= ttl_s - self._skew_s - EARLY_S

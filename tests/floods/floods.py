@@ -167,13 +167,15 @@ class Floods(Workload):
         if rng.happens(0.2):
             for worker in service.workers:
                 worker.close()
-            self._disturb_for(0)
             self._clocks.note_available([])
             service.expect("H11", lambda: service.workers)
         for site in service.deployed_sites:
             site.lose_power()
-        service.run(0.01)
         downtime_s = rng.pick(DOWNTIMES_S)
+        if downtime_s:  # no message stays in flight for that long
+            for hold in list(service.network.holds):
+                service.network.release(hold)
+        service.run(0.02)
         service.log(f"the cluster is down for {downtime_s} s")
         self._clocks.skip(downtime_s)
         if "clock-jump" in service.plan.kinds and rng.strikes("clock-jump", 0.3):
@@ -181,10 +183,12 @@ class Floods(Workload):
         self._clocks.note_start()
         self._cache.note_start()
         sites = rng.shuffle(service.deployed_sites)
-        self._boot(sites[: len(sites) // 2 + 1] if rng.happens(0.3) else sites)
+        is_partial = len(sites) > 2 and rng.happens(0.6 if self._clocks.errors_s else 0.15)
+        self._boot(sites[: len(sites) // 2 + 1] if is_partial else sites)
+        service.seen["starts without a majority of right clocks"] += not self._clocks.is_reliable
         for program in self._programs:
             self._start(rng.pick(service.workers), program.audit)
-        service.run(rng.pick((0.5, 2, 2, 3)) * service.timeout_s)
+        service.run(rng.pick((3, 4) if is_partial else (0.5, 2, 2, 3)) * service.timeout_s)
 
     def _crash(self):
         self._site().lose_power()

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from quorate.limits.windows import FixedWindow, MovingWindow, SlidingWindow
+from quorate.raft.machines import kv_quota
 from quorate.transport_sim.world.checker_state import InvariantError
 
 from .clocks import DAY_S, Moment, Span
@@ -12,6 +13,7 @@ from .programs import Program
 
 STRATEGIES = FIXED, MOVING, SLIDING = "fixed", "moving", "sliding"
 MIN_LIMIT_BYTES = 600  # what a limit takes of its space
+STRICTNESS = 1 / 16  # of its period, by which a moving window may keep a hit for longer while the space is full
 
 
 @dataclass(eq=False)
@@ -37,9 +39,10 @@ class Limit:
         window = MovingWindow if self.strategy == MOVING else SlidingWindow
         return await window(calls, self.name, TIMEOUT_S, self.period_s).acquire(self.amount, 1)
 
-    @property
-    def memory_s(self):
-        """How long a hit may count."""
+    def memory_s(self, is_flooded):
+        """Return how long a hit may count."""
+        if self.strategy == MOVING and is_flooded:
+            return self.period_s * (1 + STRICTNESS)
         return 2 * self.period_s if self.strategy == SLIDING else self.period_s
 
 
@@ -79,6 +82,9 @@ class Limits(Program):
             limit = Limit(strategy, f"flood {next(self.numbers)}", 2, period_s)
             self.start(worker, partial(self._hit, limit))
         self._limits.append(limit)
+        await worker.loop.sleep(0.1)
+        # Usually a little space is left, in which the existing limits could grow.
+        await worker.calls._command(kv_quota.set_budget(self.sizes.budget_bytes - 2 * MIN_LIMIT_BYTES), TIMEOUT_S)
 
     async def _hit(self, limit, worker):
         hit = Hit(self.clocks.now())
@@ -93,12 +99,11 @@ class Limits(Program):
 
     def _may_count(self, limit, hit):
         """Return the other hits that may count against one."""
+        memory_s = limit.memory_s(self._is_flooded)
         others = [each for each in limit.hits if each is not hit]
         if limit.strategy != FIXED:
             others = [each for each in others if each.is_admitted is not False]
-        return [
-            each for each in others if not (each.span and self.clocks.had_passed(limit.memory_s, each.span, hit.began))
-        ]
+        return [each for each in others if not (each.span and self.clocks.had_passed(memory_s, each.span, hit.began))]
 
     def _recent(self, limit):
         """Return the admitted hits that are certainly less than a period old."""

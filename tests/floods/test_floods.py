@@ -3,7 +3,7 @@
 import pytest
 
 from tests.floods.floods import Floods
-from tests.workloads import check_reached, simulation
+from tests.workloads import check_reached, seen_in, simulation
 
 QUICK_SEEDS = 8
 
@@ -17,14 +17,14 @@ def test_floods_and_downtime_take_only_what_may_be_lost():
     wanted |= {"hits refused for lack of space", "hits admitted beside a full space"}
     wanted |= {"keys that expire in a downtime", "delays that end in a downtime", "leases that outlast a downtime"}
     wanted |= {"clocks that are ahead", "clocks that are behind", "keys that expire despite a wrong clock"}
-    wanted |= {"local reads of expired keys"}
+    wanted |= {"local reads of expired keys", "evictions of a session in use"}
 
     check_reached(wanted, QUICK_SEEDS, Floods)
 
 
 @pytest.mark.extended
-def test_further_seeds_pass():
-    check_reached({"evictions of a session in use", "clocks that are corrected"}, 200, Floods)
+def test_many_seeds_pass():
+    seen_in(range(200), Floods)
 
 
 @pytest.mark.extended

@@ -98,12 +98,6 @@ class _BareStore(KeyValue):
 class _UnrecordedStore(RecordingStore):
     """The store as the shipped recipes call it: their commands carry no sender, so they cannot be recorded."""
 
-    def __quorate_time__(self, term: int, earliest_ms: int, latest_ms: int) -> None:
-        self.inner.__quorate_time__(term, earliest_ms, latest_ms)
-
-    def __quorate_awaits_time__(self, term: int) -> Any:
-        return self.inner.__quorate_awaits_time__(term)
-
     def apply(self, command: bytes) -> Any:
         self._machine.check_is_whole("gets a command for its store")
         self._machine.is_changed = True
