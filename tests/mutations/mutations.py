@@ -16,6 +16,7 @@ from .connections import CONNECTIONS
 from .deploys import DEPLOYS
 from .embedded import EMBEDDED
 from .first_machine import FIRST_MACHINE
+from .floods import FLOODS
 from .gateway import GATEWAY
 from .histories import HISTORIES
 from .identity import IDENTITY
@@ -436,6 +437,7 @@ MUTATIONS = (
     *BUCKET,
     *WORKERS,
     *QUEUES,
+    *FLOODS,
     *SCHEDULES,
     *TYPED_MACHINES,
     *TRANSACTIONS,
