@@ -64,6 +64,7 @@ class SharingActor(RaftActor):
         if self._proposals_term != self.node.term and not (self._held or self._must_hold(now)):
             self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
         may_be_paused = self.min_disks > 1 or not self.node.is_cleared or self.node.configuration.stop_index
+        keeper = self.timekeeper
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
         elif may_be_paused and (pause := self.why_paused(now)):
@@ -72,7 +73,7 @@ class SharingActor(RaftActor):
             proposal.settle(refusal, None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
             self._held.append(proposal)
-        elif self.timekeeper.timed_term != self.node.term and not self._log_time_for(proposal, now):
+        elif (keeper.timed_term != self.node.term or keeper.is_alone) and not self._log_time_for(proposal, now):
             return
         elif self.node.leading is None or (
             self.node.log.applied_index == self.node.log.last_index

@@ -95,10 +95,13 @@ class Timekeeper:
 
     Attributes:
         timed_term: the term whose commands need not wait, because this leader has logged the time; else 0.
+        is_alone: whether no other voter checks this leader's clock. Every proposal must then pass `prepare`, since a
+            key that got its deadline from before a step of the clock would expire at once.
     """
 
     def __init__(self, node: "Node", machine, clock, wall) -> None:
         self.timed_term = 0
+        self.is_alone = False
         self._node = node
         self._clock = clock
         self._wall = wall
@@ -123,11 +126,13 @@ class Timekeeper:
 
     def prepare(self, commands, now: int) -> bool:
         """Log the time if these commands need it. Return False if they must wait, or raise `ProposalRefused`."""
-        if self._current() is None:
+        poll = self._current()
+        if poll is None or self._drop_if_stepped(poll):
             if not self._leads() or not (self._uses_store() or any(each[:1] in STORE_KINDS for each in commands)):
                 return True
             self._begin_poll(now)
-        self._log(now)
+        if self.timed_term != self._node.term:
+            self._log(now)
         return self.timed_term == self._node.term
 
     def deadline(self, now: int) -> "int | None":
@@ -139,9 +144,7 @@ class Timekeeper:
             return now if self._leads() and self._uses_store() else None
         if now >= self._check_ms:
             self._check_ms = now + self._node.config.heartbeat_interval_ms
-            if abs(self._own_ms() - poll.own_ms) > STEP_MS:
-                self.timed_term = 0
-                self._poll = None
+            if self._drop_if_stepped(poll):
                 return now
         if self.timed_term != poll.term and poll.bounds(now) is not None:
             return max(now, self._retry_ms)
@@ -185,8 +188,17 @@ class Timekeeper:
             poll = self._poll = None
         return poll
 
+    def _drop_if_stepped(self, poll: _Poll) -> bool:
+        """Return whether the own clock was set since a poll, which voids that poll and the logged time."""
+        if abs(self._own_ms() - poll.own_ms) <= STEP_MS:
+            return False
+        self.timed_term = 0
+        self._poll = None
+        return True
+
     def _begin_poll(self, now: int) -> None:
         self._poll = _Poll(self._node, now, self._own_ms())
+        self.is_alone = not self._poll.silent()
         self._ask(self._poll, now)
 
     def _period_ms(self) -> int:

@@ -132,6 +132,17 @@ def test_sole_member_trusts_its_clock_and_notices_a_step_at_the_next_heartbeat()
     assert leader.logged() == [(0, 0), (STEP_MS + 1, STEP_MS + 1)]
 
 
+def test_sole_member_logs_a_step_of_its_clock_before_the_next_command():
+    leader = Leader("a")
+    assert leader.may_write()
+
+    leader.error_ms = DAY_MS
+
+    assert leader.keeper.is_alone
+    assert leader.may_write()
+    assert leader.logged() == [(0, 0), (DAY_MS, DAY_MS)]
+
+
 @pytest.mark.parametrize("settings", [{"level": 7}, {"uses_store": False}])
 def test_nobody_is_asked_below_level_8_or_without_a_store_in_use(settings):
     leader = Leader(**settings)
