@@ -20,7 +20,9 @@ def test_store_agrees_with_the_model_in_a_run_that_uses_every_command(small_shar
     monkeypatch.setattr(store, "SMALL_SHARE", small_share)
     monkeypatch.setattr(store, "HOSTILE_SHARE", 1.0)
     monkeypatch.setattr(store, "CACHE_SHARE", 1.0)
+    monkeypatch.setattr(store, "TIME_FROM_MS", (0,))
     monkeypatch.setattr(workload, "QUOTA_SHARE", 1.0)
+    monkeypatch.setattr(workload, "CACHE_KEYS", workload.CACHE_KEYS[-1:])
     # Only bursts send the queues' queries, and only small stores get their commands.
     unused = {"queue-count", "queue-wait", *(() if small_share else queue_model.COMMANDS)}
 

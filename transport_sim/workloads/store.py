@@ -70,6 +70,7 @@ HOSTILE_SHARE = 0.5  # share of our own runs in which hostile clients use the st
 CACHE_SHARE = 0.25  # share of those in which they also increment, change TTLs and write evictable keys
 SETUP_SHARE = 0.25  # share of our own runs in which leaders set up the store
 SMALL_SHARE = 0.8  # share of runs with reduced store limits; the others use the production limits
+TIME_FROM_MS = (0, 0, 0, 1500, math.inf)  # see `Oracle.time_from_ms`
 
 _SCAN = ("range", b"", None, 1000)
 FIRST_COMMAND = ("transaction", (("absent", b"quorate.new-cluster", None),), (), ())
@@ -184,7 +185,7 @@ class Oracle:
         self.level_5_from_ms = rng.fork(" level").pick((0, 0, 1500, 3000, math.inf))
         self.level_7_from_ms = rng.fork(" level 7").pick((0, 0, 1000)) if self.is_cache else math.inf
         self.level_5_from_ms = min(self.level_5_from_ms, self.level_7_from_ms)
-        self.time_from_ms = rng.fork(" time").pick((0, 0, 0, 1500, math.inf))
+        self.time_from_ms = rng.fork(" time").pick(TIME_FROM_MS)
         self.meanings: dict[bytes, Command] = {}
         self._steps: dict[tuple[int, Command, int], tuple[int, Answer | None]] = {}
 
