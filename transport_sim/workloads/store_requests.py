@@ -71,10 +71,10 @@ class StoreRequests:
         if rng.happens(0.15):
             return "set-budget", rng.pick(BUDGETS)
         key = rng.pick(self._keys)
-        if rng.happens(0.6 if self._sessions else 0.05):
+        if rng.happens(0.05 + 0.12 * len(self._sessions)):
             key = rng.pick((*self._sessions, key))
             return ("use", key) if key in self._oracle.states[-1].items else ("put", key, self._value(rng))
-        if rng.happens(0.7 if self._windows else 0.1):
+        if rng.happens(0.5 if self._windows else 0.1):
             key = rng.pick((*self._windows * 3, key))
             return (
                 "hit",
