@@ -203,7 +203,7 @@ def _fill(peers: str, folder: Path, keys: int, together: Barrier, name: str) -> 
 
 def _expire(peers: str, folder: Path, keys: int, together: Barrier, name: str) -> tuple[float, ...]:
     real_ms = SystemWall.wall_ms
-    SystemWall.wall_ms = lambda self: real_ms(self) + 2000 * DAY_S  # type: ignore[method-assign]
+    SystemWall.wall_ms = staticmethod(lambda: real_ms() + 2000 * DAY_S)
     meter = background.call(partial(StallMeter, samples_stacks=False), TIMEOUT_S)
     began_s = time.monotonic()
     with _member(peers, folder, name) as member:

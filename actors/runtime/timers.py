@@ -26,8 +26,7 @@ class MonotonicClock:
 class SystemWall:
     """The real source of a `raft.members.wall_clock.WallClock`."""
 
-    def wall_ms(self) -> int:
-        return time.time_ns() // 1_000_000
+    wall_ms = staticmethod(clocks.wall_ms)
 
     def seed(self) -> bytes:
         return os.urandom(16)

@@ -317,8 +317,6 @@ class NodeActor(GeventActor, NodeView):
         """Tell the member's other parts what the batch has changed."""
         if not self.has_replayed:
             self.check_replayed()
-        if not self._has_had_time:
-            self.check_time()
         if self._metrics is not None:
             self._metrics.after_turn(self._node, self._until_s - MAX_TURN_S)
         self.signals.after_batch(self._node)

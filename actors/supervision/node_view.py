@@ -34,7 +34,6 @@ class NodeView:
     _sessions: SessionMachine | None
     _replay: ReplayGuard | None
     _timekeeper: Timekeeper
-    _has_had_time = False
     _frozen: tuple[int | None] | None = None  # `current_ms` as it was when the node came to be held
 
     def check_replayed(self) -> None:
@@ -67,13 +66,9 @@ class NodeView:
     def current_ms(self) -> int | None:
         """When that was, for any thread. It counts a leader's latest contact only once `staleness_ms` has."""
         frozen = self._frozen
-        if not self._has_had_time:
-            return None
+        if not self._timekeeper.has_had_time:
+            return None  # local readers could see keys that expired before the start
         return self._node.reads.current_ms if frozen is None else frozen[0]
-
-    def check_time(self) -> None:
-        """Report `current_ms` once the keys that expired before the start are gone. Call this after a batch."""
-        self._has_had_time = self.staleness_ms() is not None and not self._timekeeper.is_awaited
 
     def follow_hold(self) -> None:
         """Keep `current_ms` from advancing while the node is held, since another cluster may take writes then."""
@@ -331,7 +326,7 @@ class NodeView:
     def why_machine_not_ready(self) -> str:
         """Return why a typed machine or the store keeps this member from being ready, or ""."""
         reason = "" if self._replay is None else self._replay.why_not_ready()
-        return reason or (AWAITED if not self._has_had_time and self._timekeeper.is_awaited else "")
+        return reason or (AWAITED if not self._timekeeper.has_had_time and self._timekeeper.is_awaited() else "")
 
     @property
     def session_limits(self) -> SessionLimits | None:

@@ -12,15 +12,24 @@ from django.utils.deprecation import MiddlewareMixin
 from quorate.raft.errors import NoEffect, OutcomeUnknown, QuorateError
 from quorate.web import error_response
 
-_UNHANDLED = "quorate.unhandled_error"  # a key in `request.META`
+# Keys in `request.META`.
+_UNHANDLED = "quorate.unhandled_error"
+_IS_RENDERING = "quorate.is_rendering"
 
 
 class ErrorMiddleware(MiddlewareMixin):
     """Answers Quorate's errors with `error_response`, in place of a 500. It must be the first in `MIDDLEWARE`."""
 
     def process_exception(self, request: HttpRequest, error: Exception) -> HttpResponse | None:
-        """Answer an error from the view."""
+        """Answer an error from the view, or from its template."""
+        if isinstance(error, NoEffect) and _IS_RENDERING in request.META:
+            error = OutcomeUnknown(f"the view had run before its template raised {type(error).__name__}: {error}")
         return _response(error) if isinstance(error, QuorateError) else None
+
+    def process_template_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
+        """Note that the view has returned."""
+        request.META[_IS_RENDERING] = True
+        return response
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         """Answer an error from other middleware, such as a failure to save the session."""

@@ -8,6 +8,12 @@ from collections.abc import Callable
 from importlib.util import module_from_spec
 from typing import Any
 
+
+def wall_ms() -> int:
+    """Return the milliseconds since 1970."""
+    return time.time_ns() // 1_000_000
+
+
 if sys.platform == "win32":
     read_ns = time.monotonic_ns
 

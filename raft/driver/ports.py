@@ -159,7 +159,6 @@ _OPTIONAL = (
     "watcher",
     "due",
     "uses_store",
-    "reads_store",
     "awaits_time",
     "amendment",
     "follow_levels",

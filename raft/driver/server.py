@@ -10,7 +10,7 @@ from ..members.machine_versions import MachineVersions
 from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
-from ..members.timekeeper import AWAITED, Timekeeper
+from ..members.timekeeper import AWAITED, STEP_MS, Timekeeper
 from ..messages import Append
 from ..node import Node
 from ..quorum import majority
@@ -18,7 +18,7 @@ from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
 from .machine_reads import RESTORING
 from .ports import Slicer
-from .requests import Backup, ProposeAll, ReadAll
+from .requests import STALE, Backup, ProposeAll, ReadAll
 from .restoring import Restoration
 from .shared_snapshots import SharedSnapshots
 from .snapshot_schedule import SnapshotScheduler
@@ -64,7 +64,6 @@ class SharingActor(RaftActor):
         if self._proposals_term != self.node.term and not (self._held or self._must_hold(now)):
             self._prepare_term(now)  # it may begin a switch of code, so `_must_hold` is asked again below
         may_be_paused = self.min_disks > 1 or not self.node.is_cleared or self.node.configuration.stop_index
-        keeper = self.timekeeper
         if self.node.yield_reason:
             proposal.settle(ProposalRefused(self.node.yield_reason), None, 0, len(proposal.commands))
         elif may_be_paused and (pause := self.why_paused(now)):
@@ -73,7 +72,7 @@ class SharingActor(RaftActor):
             proposal.settle(refusal, None, 0, len(proposal.commands))
         elif self._held or self._must_hold(now):
             self._held.append(proposal)
-        elif (keeper.timed_term != self.node.term or keeper.is_alone) and not self._log_time_for(proposal, now):
+        elif not self._has_time_for(proposal, now):
             return
         elif self.node.leading is None or (
             self.node.log.applied_index == self.node.log.last_index
@@ -83,10 +82,13 @@ class SharingActor(RaftActor):
         else:
             self._propose_what_fits(proposal, now)
 
-    def _log_time_for(self, proposal: "Propose | ProposeAll", now: int) -> bool:
+    def _has_time_for(self, proposal: "Propose | ProposeAll", now: int) -> bool:
         """Return whether the log has the time, if a proposal needs it. If not, hold or refuse the proposal."""
+        keeper = self.timekeeper
+        if keeper.timed_term == self.node.term and abs(keeper.wall.wall_ms() - now - keeper.offset_ms) <= STEP_MS:
+            return True
         try:
-            if self.timekeeper.prepare(proposal.commands, now):
+            if keeper.prepare(proposal.commands, now):
                 return True
             self._held.append(proposal)
         except ProposalRefused as refusal:
@@ -180,6 +182,8 @@ class SharingActor(RaftActor):
             RaftActor._settle(self, *self._exposed.pop(0))
         if self._held and self.node.leading is None:
             self._release(self.node.now)
+        if not self.timekeeper.has_had_time:
+            self.timekeeper.note_progress(self.node.now)
         if self.shared.waiting:
             due_ms = self.shared.advance(self.node.now)
             if due_ms is not None:
@@ -216,8 +220,16 @@ class SharingActor(RaftActor):
             read.reply(ProposalRefused(self.node.yield_reason), None)  # clients would retry a `ReadFailed`
         elif self.node.is_held() and not isinstance(read, Backup):
             read.reply(ReadFailed(HELD), None)
+        elif not self.timekeeper.has_had_time and self._would_seem_current(read, now):
+            read.reply(ReadFailed(AWAITED), None)
         else:
             super()._read(read, now)
+
+    def _would_seem_current(self, read, now: int) -> bool:
+        """Whether a stale read could return a key that expired before the start, and yet report a staleness."""
+        if read.consistency != STALE or self.node.snapshots.restoring is not None:
+            return False
+        return self.node.staleness_ms(now) is not None and self.timekeeper.is_awaited(read.query)
 
     def _answer(self, answer) -> None:
         """A follower may learn of a stop only while it catches up for a read."""
@@ -231,15 +243,15 @@ class SharingActor(RaftActor):
         super()._answer(answer)
 
     def _refuse_if_untimed(self, answer) -> None:
-        """Refuse a confirmed read of the store while that may have keys which expired without a leader."""
+        """Refuse a confirmed read that may return a key which expired without a leader."""
         _, read = self._asked.get(answer.ticket, (None, None))
         if read is None or isinstance(read, Backup):
             return
         queries = read.queries if isinstance(read, ReadAll) else [read.query]
-        if not self.timekeeper.is_awaited:
+        if not self.timekeeper.is_awaited():
             if self.node.log.term_at(self.node.log.applied_index) == self.node.term:
                 self._readable_term = self.node.term
-        elif any(map(self._machine.reads_store, queries)):
+        elif any(query is not None and self.timekeeper.is_awaited(query) for query in queries):
             answer.error = ReadFailed(AWAITED)
             answer.value = None
 

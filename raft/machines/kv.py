@@ -191,9 +191,17 @@ class KeyValue:
         self._leases.set_time(term, earliest_ms, latest_ms)
         KeyValue.pass_time(self, self._now_ms)
 
-    def __quorate_awaits_time__(self, term: int) -> bool:
-        """Whether keys may have expired before this term began."""
-        return self._leases.term != term and len(self._leases) > self._leases.counts[GRANTED]
+    def __quorate_awaits_time__(self, term: int, query: "bytes | None" = None) -> bool:
+        """Whether keys may have expired before this term began: any, or those in the answer to a query."""
+        leases = self._leases
+        if leases.term == term or len(leases) == leases.counts[GRANTED]:
+            return False
+        if query is None or query[:1] == bytes([LEASES]):
+            return True
+        keys = [query[2:] if query[:2] == GET_USED else query[3:]]  # a get has the key's length before it
+        if query[:1] == bytes([RANGE]):
+            keys = [item[0] for item in (KeyValue.read(self, query).value or (0, []))[1]]
+        return any(leases.by_id[leases.of[key]].kind != GRANTED for key in keys if key in leases.of)
 
     def __quorate_setup__(self, level: int, is_first: bool) -> "bytes | None":
         """Return the command that the leader should propose to set up a new cluster, or None."""

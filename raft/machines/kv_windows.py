@@ -87,11 +87,14 @@ def _in_single_keys(store: "UpdatedStore", key: bytes) -> "tuple[int, int]":
     total = store._live_value_of(prefix + b"total")
     if total is None or not _is_number(total):
         return 0, 0
-    for used, _, _, id in store._range(prefix + b"used/", prefix + b"used0", 1)[1]:
+    _, found, next_key = store._range(prefix + b"used/", prefix + b"used0", 1)
+    if not found and next_key is not None:  # thousands are overdue, and this one may be too
+        found = [(next_key, b"", 0, store._leases.of.get(next_key, 0))]
+    for used, _, _, id in found:
         position = used[len(prefix) + 5 :]
         if id and _is_number(position):
             left_ms = store._leases.remaining_ms(store._leases.by_id[id], store._now_ms)
-            return max(int(total) - int(position), 0), left_ms
+            return max(int(total) - int(position), 0), max(left_ms, 0)
     return 0, 0
 
 

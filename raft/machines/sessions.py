@@ -248,14 +248,13 @@ class SessionMachine:
             return Capabilities(self._machine).clocked is not None
         return self.side.is_used or self.began_as_store
 
-    def reads_store(self, query: object) -> bool:
-        """Whether a query may be for the store, be that the machine or beside it."""
-        return self.side is None or self.began_as_store or self.is_for_store(query)
-
-    def awaits_time(self, term: int) -> bool:
-        """Whether the store has keys with a TTL, and no `TIME` entry of this term."""
+    def awaits_time(self, term: int, query: object = None) -> bool:
+        """Whether the store, or its answer to a query, has keys with a TTL, but no `TIME` entry of this term."""
+        is_for_store = self.side is None or self.began_as_store or self.is_for_store(query)
+        if query is not None and not (is_for_store and isinstance(query, bytes)):
+            return False
         store = Capabilities(self._machine if self.side is None else self.side.store).clocked
-        return store is not None and store.__quorate_awaits_time__(term)
+        return store is not None and store.__quorate_awaits_time__(term, query)
 
     def used_ms(self, id: int) -> "int | None":
         """Return the log time of a session's last use; None if it is unknown."""

@@ -5,7 +5,7 @@ majority has not passed. A silent voter may say anything, so it widens the bound
 Each bound is logged as its distance from log time, so it stays true until a clock is set, drifts, or the term ends.
 
 No log time passes without a leader. So until a term has its `TIME` entry, the store may hold keys that have expired:
-its commands wait for that entry, and its reads are refused.
+its commands wait for that entry, and reads of keys with a TTL are refused.
 """
 
 from ..errors import ProposalRefused
@@ -25,7 +25,6 @@ POLL_TIMEOUTS = 4  # the time between two polls, in election timeouts
 AWAITED = "the store has yet to learn the time from a majority of the voters"
 
 _ASKS = 0
-_UNKNOWN_MS = 1 << 62
 
 
 class ClockNote(Message):
@@ -61,7 +60,6 @@ class _Poll:
     def __init__(self, node: "Node", now: int, own_ms: int) -> None:
         self.term = node.term
         self.began_ms = self.ask_ms = now
-        self.own_ms = own_ms
         self.least = {node.id: own_ms}
         self.most = {node.id: own_ms}
         self._node = node
@@ -77,10 +75,11 @@ class _Poll:
         """Return the earliest and the latest time, less log time; None while more answers are needed."""
         node = self._node
         voters, voter_sets = self._voters(), node.configuration.voter_sets
-        earliest_ms = reached({id: self.least.get(id, -_UNKNOWN_MS) for id in voters}, voter_sets)
-        latest_ms = -reached({id: -self.most.get(id, _UNKNOWN_MS) for id in voters}, voter_sets)
-        if latest_ms == _UNKNOWN_MS:
+        # A witness may be a board, which has no wall clock.
+        if not reached({id: int(id in self.least or id in node.configuration.witnesses) for id in voters}, voter_sets):
             return None
+        earliest_ms = reached({id: self.least.get(id, -MAX_WALL_MS) for id in voters}, voter_sets)
+        latest_ms = -reached({id: -self.most.get(id, MAX_WALL_MS) for id in voters}, voter_sets)
         may_narrow = self.silent() and now < self.began_ms + node.config.election_timeout_ms
         return None if may_narrow and latest_ms - earliest_ms > MAX_SPREAD_MS else (earliest_ms, latest_ms)
 
@@ -95,29 +94,33 @@ class Timekeeper:
 
     Attributes:
         timed_term: the term whose commands need not wait, because this leader has logged the time; else 0.
-        is_alone: whether no other voter checks this leader's clock. Every proposal must then pass `prepare`, since a
-            key that got its deadline from before a step of the clock would expire at once.
+        offset_ms: the wall clock minus the node's clock, at the last poll.
+        has_had_time: whether this member has caught up since its start, with the time if its store needs that.
     """
 
     def __init__(self, node: "Node", machine, clock, wall) -> None:
         self.timed_term = 0
-        self.is_alone = False
+        self.offset_ms = 0
+        self.has_had_time = False
+        self.wall = wall
         self._node = node
         self._clock = clock
-        self._wall = wall
         self._uses_store = getattr(machine, "uses_store", lambda: False)
-        self._awaits_time = getattr(machine, "awaits_time", lambda term: False)
+        self._awaits_time = getattr(machine, "awaits_time", lambda term, query: False)
         self._poll: "_Poll | None" = None
         self._logged = (0, 0)  # the bounds in the last entry of `timed_term`
         self._retry_ms = 0
         self._check_ms = 0  # when to look at the own wall clock again
         node.extensions[ClockNote] = self
 
-    @property
-    def is_awaited(self) -> bool:
-        """Whether this member's store may have keys that expired before the current term."""
+    def is_awaited(self, query: object = None) -> bool:
+        """Whether this member's store, or its answer to a query, may have keys that expired before this term."""
         node = self._node
-        return node.configuration.feature_level >= TIME_LEVEL and bool(self._awaits_time(node.term))
+        return node.configuration.feature_level >= TIME_LEVEL and bool(self._awaits_time(node.term, query))
+
+    def note_progress(self, now: int) -> None:
+        """Update `has_had_time`. Call this after each batch, until it is true."""
+        self.has_had_time = self._node.staleness_ms(now) is not None and not self.is_awaited()
 
     def is_polling(self, now: int) -> bool:
         """Whether commands must wait for the voters' answers."""
@@ -126,8 +129,7 @@ class Timekeeper:
 
     def prepare(self, commands, now: int) -> bool:
         """Log the time if these commands need it. Return False if they must wait, or raise `ProposalRefused`."""
-        poll = self._current()
-        if poll is None or self._drop_if_stepped(poll):
+        if self._current() is None or self._drop_if_stepped():
             if not self._leads() or not (self._uses_store() or any(each[:1] in STORE_KINDS for each in commands)):
                 return True
             self._begin_poll(now)
@@ -144,7 +146,7 @@ class Timekeeper:
             return now if self._leads() and self._uses_store() else None
         if now >= self._check_ms:
             self._check_ms = now + self._node.config.heartbeat_interval_ms
-            if self._drop_if_stepped(poll):
+            if self._drop_if_stepped():
                 return now
         if self.timed_term != poll.term and poll.bounds(now) is not None:
             return max(now, self._retry_ms)
@@ -158,7 +160,7 @@ class Timekeeper:
                 return
             self._begin_poll(now)
         elif now >= poll.began_ms + self._period_ms() and self.timed_term == poll.term:
-            if self._node.log.applied_index == self._node.log.last_index and self.is_awaited:
+            if self._node.log.applied_index == self._node.log.last_index and self.is_awaited():
                 self.timed_term = 0  # a subclass has reset the store
             self._begin_poll(now)
         elif now >= poll.ask_ms:
@@ -188,17 +190,17 @@ class Timekeeper:
             poll = self._poll = None
         return poll
 
-    def _drop_if_stepped(self, poll: _Poll) -> bool:
-        """Return whether the own clock was set since a poll, which voids that poll and the logged time."""
-        if abs(self._own_ms() - poll.own_ms) <= STEP_MS:
+    def _drop_if_stepped(self) -> bool:
+        """Return whether the own clock was set since the last poll, which voids that poll and the logged time."""
+        if abs(self.wall.wall_ms() - self._clock.now_ms() - self.offset_ms) <= STEP_MS:
             return False
         self.timed_term = 0
         self._poll = None
         return True
 
     def _begin_poll(self, now: int) -> None:
-        self._poll = _Poll(self._node, now, self._own_ms())
-        self.is_alone = not self._poll.silent()
+        self.offset_ms = self.wall.wall_ms() - self._clock.now_ms()
+        self._poll = _Poll(self._node, now, self._wall_ms() - self._log_time_ms(self._clock.now_ms()))
         self._ask(self._poll, now)
 
     def _period_ms(self) -> int:
@@ -238,11 +240,8 @@ class Timekeeper:
             self._logged = bounds
 
     def _wall_ms(self) -> int:
-        wall_ms: int = self._wall.wall_ms()
+        wall_ms: int = self.wall.wall_ms()
         return min(max(wall_ms, _ASKS + 1), MAX_WALL_MS)
-
-    def _own_ms(self) -> int:
-        return self._wall_ms() - self._log_time_ms(self._clock.now_ms())
 
     def _log_time_ms(self, now: int) -> int:
         assert self._node.leading is not None

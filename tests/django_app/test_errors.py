@@ -16,7 +16,9 @@ SITE = """
 
     def view(request):
         fail(request, "view")
-        return HttpResponse()
+        response = HttpResponse()
+        response.render = lambda: fail(request, "template") or response
+        return response
 
     def middleware(get_response):
         def handle(request):
@@ -40,6 +42,7 @@ REQUESTS = """
         "view=bug": 500,
         "before=Unavailable": 503,
         "after=Unavailable": 424,  # the view has run
+        "template=Unavailable": 424,
         "after=OutcomeUnknown": 424,
         "after=bug": 500,
     }.items():

@@ -23,9 +23,9 @@ from tests.member.members import T, create, leader_of, running
 from tests.support import timeouts
 from tests.support.daemons import CHECKOUT
 
-MAX_WRITE_CALLS = 850  # an undisturbed write has 828
-MAX_READ_CALLS = 610  # and a read 592
-MAX_FILES = 16  # from `put` to the node, including the loop's watchdog
+MAX_WRITE_CALLS = 850  # an undisturbed write has 805
+MAX_READ_CALLS = 610  # and a read 600
+MAX_FILES = 17  # from `put` to the node, including the loop's watchdog, and the guard around the wall clock
 MESSAGES = 4  # to each follower and back
 WATCHDOGS = ("loop_watch.py", "inbound.py")  # they run by the clock, which no request affects
 ATTEMPTS = 100

@@ -2,10 +2,11 @@
 
 import pytest
 
-from quorate import LocalCluster, Machine, Member, Queue
+from quorate import LocalCluster, Machine, Member, NoEffect, Queue
 from quorate.actors.runtime.timers import SystemWall
 from quorate.actors.storage.bootstrap import restore
-from tests.support.waiting import T
+from quorate.raft.disk_space import DiskSpace
+from tests.support.waiting import T, until
 
 pytestmark = [pytest.mark.system, pytest.mark.contract("C15")]
 
@@ -19,7 +20,7 @@ class Shop(Machine):
 
 def a_day_later(monkeypatch):
     real_ms = SystemWall.wall_ms
-    monkeypatch.setattr(SystemWall, "wall_ms", lambda wall: real_ms(wall) + 24_000 * HOUR_S)
+    monkeypatch.setattr(SystemWall, "wall_ms", lambda _: real_ms() + 24_000 * HOUR_S)
 
 
 def fill(member):
@@ -61,3 +62,29 @@ def test_restore_of_an_old_backup_counts_the_time_since(tmp_path, monkeypatch):
     with LocalCluster(directory=tmp_path / "new") as cluster:
         assert cluster.get(f"code/{KEYS - 1}", T) is None
         assert cluster.get("code/last", T) == b"stays"
+
+
+def test_key_that_is_written_right_after_the_clock_is_set_has_its_whole_ttl(tmp_path, monkeypatch):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        member.put("before", "", ttl=HOUR_S, timeout=T)
+        a_day_later(monkeypatch)
+
+        member.put("after", "", ttl=HOUR_S, timeout=T)
+
+        until(lambda: member.get("before", T) is None)
+        assert member.get("after", T) == b""
+
+
+def test_only_keys_with_a_ttl_are_unreadable_while_the_time_cannot_be_logged(tmp_path, monkeypatch):
+    with LocalCluster(1, directory=tmp_path) as cluster:
+        cluster.put("code", "4711", ttl=HOUR_S, timeout=T)
+        cluster.put("plain", "stays", timeout=T)
+    a_day_later(monkeypatch)
+    monkeypatch.setattr(DiskSpace, "free_bytes", 0)
+
+    with LocalCluster(directory=tmp_path) as cluster:
+        assert cluster.get("plain", T) == b"stays"
+        assert len(cluster.prefix("p", timeout=T).items) == 1
+        for read in (cluster.get, cluster.prefix, cluster.get_stale):
+            with pytest.raises(NoEffect, match="has yet to learn the time"):
+                read("code", timeout=0.2)

@@ -18,12 +18,12 @@ WRITE = [in_session(1, 1, 1, b"put")]
 class Leader:
     """The leader "a", whose clock is `error_ms` ahead."""
 
-    def __init__(self, voters="abc", error_ms=0, level=8, uses_store=True):
+    def __init__(self, voters="abc", error_ms=0, level=8, uses_store=True, witnesses=()):
         self.error_ms = error_ms
-        self.member = Member("a", voters, program=level, parts={"feature_level": level})
+        self.member = Member("a", voters, program=level, parts={"feature_level": level, "witnesses": witnesses})
         self.member.lead()
         self.node = self.member.node
-        machine = SimpleNamespace(uses_store=lambda: uses_store, awaits_time=lambda term: False)
+        machine = SimpleNamespace(uses_store=lambda: uses_store, awaits_time=lambda term, query: False)
         self.keeper = Timekeeper(self.node, machine, self, self)
 
     def now_ms(self):
@@ -94,6 +94,17 @@ def test_doubt_is_logged_after_an_election_timeout_and_ends_when_the_last_voter_
     assert leader.logged() == [(-DAY_MS, 0), (0, 0)]
 
 
+def test_witness_without_a_clock_holds_no_command_for_long_even_with_a_server_down():
+    leader = Leader(witnesses=("c",))
+    assert not leader.may_write()
+
+    leader.wait(ELECTION_TIMEOUT_MS)
+
+    assert leader.may_write()
+    [(earliest_ms, latest_ms)] = leader.logged()
+    assert earliest_ms < -WALL_MS and latest_ms > WALL_MS  # so only log time counts
+
+
 def test_later_polls_log_nothing_while_the_bounds_hold():
     leader = Leader()
     leader.wait(0)
@@ -138,7 +149,6 @@ def test_sole_member_logs_a_step_of_its_clock_before_the_next_command():
 
     leader.error_ms = DAY_MS
 
-    assert leader.keeper.is_alone
     assert leader.may_write()
     assert leader.logged() == [(0, 0), (DAY_MS, DAY_MS)]
 

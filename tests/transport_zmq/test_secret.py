@@ -306,7 +306,7 @@ def test_commands_print_one_line_and_need_no_cluster():
 
     assert secret.count("\n") == 1 and secret != CliRunner().invoke(cli, ["secret", "generate"]).output
     assert created.output == Token.create(Secrets(secret), "web", "admin").encode() + "\n"
-    assert "set QUORATE_SECRET" in CliRunner().invoke(cli, ["token", "create", "web"]).output
+    assert "this token is for this account's members" in CliRunner().invoke(cli, ["token", "create", "web"]).output
     for name in ("(secret)", "a b", "x" * 65, "é", ""):
         assert CliRunner().invoke(cli, ["token", "create", name], env=environment).exit_code == 2
 

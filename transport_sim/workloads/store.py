@@ -312,11 +312,12 @@ class CheckedStore:
             self._step(("time", term, earliest_ms, latest_ms))
             self._expire()
 
-    def __quorate_awaits_time__(self, term: int) -> bool:
+    def __quorate_awaits_time__(self, term: int, query: bytes | None = None) -> bool:
         """Return and check whether reads must wait for a `TIME` entry."""
         awaits = self.store.__quorate_awaits_time__(term)
         if awaits != self.expected.awaits_time(term):
             raise InvariantError("C6", f"in term {term}, the store is wrong about whether it awaits the time")
+        awaits = awaits and self.store.__quorate_awaits_time__(term, query)
         return awaits and (self.expected.clock is not None or not self._oracle.time_from_ms)
 
     def __quorate_setup__(self, level: int, is_first: bool) -> bytes | None:

@@ -173,9 +173,9 @@ class Machine:
         if self._journal is not None:
             self._journal.add(STORE_TIME, (term, earliest_ms, latest_ms), self._position)
 
-    def _awaits_time(self, term: int) -> bool:
+    def _awaits_time(self, term: int, query: bytes | None = None) -> bool:
         store = Capabilities(self.inner).clocked
-        return store is not None and store.__quorate_awaits_time__(term)
+        return store is not None and store.__quorate_awaits_time__(term, query)
 
     def _use_version(self, version: int) -> None:
         self.in_force = version
@@ -566,8 +566,8 @@ class RecordingStore:
         self._machine.is_changed = True
         self.inner.__quorate_time__(term, earliest_ms, latest_ms)
 
-    def __quorate_awaits_time__(self, term: int) -> bool:
-        return bool(self.inner.__quorate_awaits_time__(term))
+    def __quorate_awaits_time__(self, term: int, query: bytes | None = None) -> bool:
+        return bool(self.inner.__quorate_awaits_time__(term, query))
 
     def apply(self, command: bytes) -> Answer:
         """Apply a command that `addressed` has wrapped."""

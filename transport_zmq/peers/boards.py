@@ -17,6 +17,7 @@ from quorate.actors.runtime.timers import MonotonicClock
 from quorate.micro import link as links
 from quorate.micro.link import Link, sender_of
 from quorate.micro.requests import Request, Response
+from quorate.raft.members.timekeeper import ClockNote
 from quorate.raft.messages import Message
 from quorate.transport_zmq.errors import InvalidAddress, NoBoardKey
 from quorate.transport_zmq.refusal import FORGED, MALFORMED, NOT_OURS, RECEIVER, REPLAYED, UNKNOWN_KEY
@@ -180,7 +181,8 @@ class Board:
         """Send messages that already carry their incarnation and cluster."""
         by_signature: dict[tuple[int, int], list[Any]] = {}
         for message in messages:
-            by_signature.setdefault((message.incarnation, message.cluster), []).append(message)
+            if type(message) is not ClockNote:  # a board has no wall clock, and no encoding for the question
+                by_signature.setdefault((message.incarnation, message.cluster), []).append(message)
         for signature, signed in by_signature.items():
             self.send_signed(signed, signature)
 

@@ -70,6 +70,7 @@ class ReplicaConnection(NodeConnection):
         self._doubt = doubt
         self._knock = Knock.UNANSWERED
         self._hang_ups = 0
+        self._has_proved_secret = False  # from then on, no other account may take its place
         security = network.security if network.has_credentials or address.is_loopback else None
         keys = [] if security is None else security.shared_keys
         super().__init__(network, address, keys, cluster, on_change)
@@ -112,11 +113,14 @@ class ReplicaConnection(NodeConnection):
 
     def _server_keys(self) -> list[str | None]:
         keys = super()._server_keys()
-        return keys if self._network.has_credentials or None in keys else [*keys, None]  # it may have insecure-bind
+        if self._network.has_credentials or self._has_proved_secret or None in keys:
+            return keys
+        return [*keys, None]  # it may have insecure-bind
 
     def _connect(self, route: Route, on_change: Callable[[], None]) -> Connection:
         def changed() -> None:
             on_change()
+            self._has_proved_secret |= self._channel.connected and route.server_key is not None
             self._knock = Knock.UNANSWERED
             self._on_connection()
 
