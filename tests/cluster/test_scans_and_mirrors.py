@@ -26,14 +26,14 @@ def cluster(monkeypatch):
 def before_pages(cluster, monkeypatch):
     """A list of functions; one is removed and called before each page is read."""
     steps = []
-    read = cluster._async.range
+    read = cluster._async._page
 
-    async def range(*arguments, **options):
+    async def page(*arguments, **options):
         if steps:
             steps.pop(0)()
         return await read(*arguments, **options)
 
-    monkeypatch.setattr(cluster._async, "range", range)
+    monkeypatch.setattr(cluster._async, "_page", page)
     return steps
 
 

@@ -6,6 +6,7 @@ from quorate import LocalCluster, Machine, Member, NoEffect, Queue
 from quorate.actors.runtime.timers import SystemWall
 from quorate.actors.storage.bootstrap import restore
 from quorate.raft.disk_space import DiskSpace
+from quorate.raft.machines import kv_deadlines
 from tests.support.waiting import T, until
 
 pytestmark = [pytest.mark.system, pytest.mark.contract("C15")]
@@ -88,3 +89,17 @@ def test_only_keys_with_a_ttl_are_unreadable_while_the_time_cannot_be_logged(tmp
         for read in (cluster.get, cluster.prefix, cluster.get_stale):
             with pytest.raises(NoEffect, match="has yet to learn the time"):
                 read("code", timeout=0.2)
+
+
+def test_mirror_reports_no_deletion_of_keys_that_it_never_had(tmp_path, monkeypatch):
+    with LocalCluster(1, directory=tmp_path) as cluster:
+        fill(cluster)
+    a_day_later(monkeypatch)
+    monkeypatch.setattr(kv_deadlines, "MAX_EXPIRED", 100)
+
+    with LocalCluster(directory=tmp_path) as cluster, cluster.mirror("code/") as mirror:
+        assert cluster.usage(T).keys > 1000
+        until(lambda: cluster.usage(T).keys < 100)
+        cluster.put("code/new", "", timeout=T)
+
+        assert [mirror.next(T).key for _ in range(2)] == [b"code/last", b"code/new"]

@@ -11,6 +11,7 @@ from quorate.raft import errors
 from quorate.raft.driver import requests
 from quorate.raft.driver.server import HELD
 from quorate.raft.entries import OVERHEAD_BYTES
+from quorate.raft.machines.session_commands import set_time
 from quorate.raft.members.releases import SWITCH_PENDING
 from quorate.raft.node import Node
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -98,6 +99,11 @@ def _documented(kind: type) -> list[str]:
     return [name for names in re.findall(r"^ +(\w+(?:, \w+)*): ", sections, re.MULTILINE) for name in names.split(", ")]
 
 
+def _sizes(command: bytes) -> tuple[int, int]:
+    """Return the size of a command's entry, and that of the `TIME` entry which may have to precede it (C15)."""
+    return OVERHEAD_BYTES + len(command), OVERHEAD_BYTES + len(set_time(0, 0))
+
+
 def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
     """Judge an error at the moment of the reply.
 
@@ -123,9 +129,9 @@ def is_true(error: Exception, node: Node, request: Any, waited_ms: int) -> bool:
         case errors.Overloaded() if "to be applied" in str(error):
             holds = log.applied_index < log.last_index
         case errors.Overloaded():
-            holds = log.pending_bytes == error.pending_bytes > error.limit_bytes - OVERHEAD_BYTES - len(request)
+            holds = any(log.pending_bytes == error.pending_bytes > error.limit_bytes - size for size in _sizes(request))
         case errors.NoSpace():
-            holds = space.is_full and OVERHEAD_BYTES + len(request) == error.size_bytes > error.room_bytes
+            holds = space.is_full and error.size_bytes in _sizes(request) and error.size_bytes > error.room_bytes
         case errors.TransferInProgress() if SWITCH_PENDING in str(error):
             holds = node.leading is not None
         case errors.TransferInProgress() if paused := re.match(r"writes are paused until (\d+)", str(error)):

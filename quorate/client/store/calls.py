@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.blocking_query import Waiter
+from quorate.actors.client.deadline import Deadline
 from quorate.actors.client.stale_read import StaleRead
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.loop import Loop, run
@@ -608,6 +609,15 @@ class AsyncKeyValueCalls:
         consistency: str = LINEARIZABLE,
     ) -> Page:
         """Return a page of the keys from `start` (inclusive) to `end` (exclusive; unbounded by default)."""
+        deadline = Deadline(timeout)
+        page = first = await self._page(start, end, limit, timeout, consistency)
+        while not page.items and page.next_key is not None:  # the member has skipped thousands of expired keys
+            page = await self._page(page.next_key, end, limit, deadline.left_s, consistency)
+        return Page(page.items, first.revision, page.next_key)  # a watch must cover the skipped keys too
+
+    async def _page(
+        self, start: bytes | str, end: bytes | str | None, limit: int, timeout: float, consistency: str
+    ) -> Page:
         query = kv_ranges.between(as_bytes("key", start), None if end is None else as_bytes("key", end), limit)
         if consistency not in _CONSISTENT:
             raise _invalid_consistency(consistency)

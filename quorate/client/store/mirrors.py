@@ -192,7 +192,8 @@ class BaseMirror:
             if event is None:
                 break
             self._revision = event.revision
-            return self._apply(event, event.last)
+            if event.value is not None or event.key in self._values:  # or it had expired before the listing
+                return self._apply(event, event.last)
         return None
 
     async def _relist(self, deadline: Deadline | None) -> None:

@@ -34,10 +34,6 @@ async def read_page(calls: Store, query: bytes, timeout: float, consistency: str
         with suppress(ProposalRefused, OutcomeUnknown, TookEffect):
             await calls._command(_NO_OP, deadline.left_s / 2)
             revision, items, next_key = (await calls._query(query, deadline.left_s, consistency)).value
-    while not items and next_key is not None:  # the member has skipped thousands of expired keys
-        _, end, limit = kv_ranges.decode(query)
-        rest = kv_ranges.between(next_key, end, limit)
-        revision, items, next_key = (await calls._query(rest, deadline.left_s, consistency)).value
     return Page([Item(*item) for item in items], revision, next_key)
 
 

@@ -55,9 +55,7 @@ class Pager:
     async def read(self, timeout: float) -> Page:
         """Return the next page. Must not be called once `done`."""
         assert self._start is not None
-        page = await self._calls.range(
-            self._start, self._end, limit=self._page_size, timeout=timeout, consistency=self._consistency
-        )
+        page = await self._calls._page(self._start, self._end, self._page_size, timeout, self._consistency)
         if self._is_first:
             self.revision, self._is_first = page.revision, False
         self._start = page.next_key
