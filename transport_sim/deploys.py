@@ -153,10 +153,14 @@ class Deploys:
             host.sessions.state.every_ms = host.sessions.state.every_ms or 1000
         restores = victim.machine.inner._inside.release.restores
 
+        corrupt = {victim.id}
+
         def check_blame(host: Host) -> None:
+            if host.actor is not None and host.node.snapshots.installing and host.node.role.leader in corrupt:
+                corrupt.add(host.id)  # a leader's snapshot has the leader's state
             listed = () if host.sessions is None else host.sessions.state.diverged
             # Without a majority, a corrupt leader goes by its own state.
-            if host is not victim and (healthy := sorted({*listed} - {victim.id})):
+            if host is not victim and (healthy := sorted({*listed} - corrupt)):
                 raise InvariantError("M16", f"{host.id} lists healthy members as diverged: {healthy}")
 
         cluster.turn_checks.append(check_blame)
