@@ -171,11 +171,12 @@ class Floods(Workload):
             service.expect("H11", lambda: service.workers)
         for site in service.deployed_sites:
             site.lose_power()
+        service.run(0.02)
         downtime_s = rng.pick(DOWNTIMES_S)
         if downtime_s:  # no message stays in flight for that long
             for hold in list(service.network.holds):
                 service.network.release(hold)
-        service.run(0.02)
+            service.run(0)
         service.log(f"the cluster is down for {downtime_s} s")
         self._clocks.skip(downtime_s)
         if "clock-jump" in service.plan.kinds and rng.strikes("clock-jump", 0.3):
@@ -224,6 +225,8 @@ class Floods(Workload):
         ] += 1
         self._clocks.set_error(host, error_s)
         self._note_available()
+        if len(self.service.sites) == 1:
+            self.before_step()  # before the member's next heartbeat
 
     def _freeze(self):
         for worker in self._site().workers:

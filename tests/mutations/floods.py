@@ -34,6 +34,7 @@ FLOODS = (
     _bug("a key expires by the latest time", _DEADLINES, "earliest_ms - self.origin_ms", "latest_ms - self.origin_ms"),
     _bug("a deadline counts from the earliest time", _DEADLINES, "else self.latest_ms", "else self.earliest_ms"),
     _bug("a leader trusts its own clock", _TIMEKEEPER, "set_time(*bounds)", "set_time(self._own_ms(), self._own_ms())"),
+    _bug("a sole member notices a step late", _TIMEKEEPER, "= not self._poll.silent()", "= False"),
     _bug("a read does not wait for the time", _TIMEKEEPER, "bool(self._awaits_time(node.term))", "False"),
     _bug(
         "an overdue key is visible", _DEADLINES, "self.overdue_ms = now_ms if is_behind else 0", "self.overdue_ms = 0"
