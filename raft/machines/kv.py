@@ -188,6 +188,8 @@ class KeyValue:
             self._history.set_evictable_apart()
             if self._evictable is not None:
                 self._evictable.tell_kinds_apart()
+        while self._leases.must_catch_up(latest_ms):
+            KeyValue.pass_time(self, self._now_ms)
         self._leases.set_time(term, earliest_ms, latest_ms)
         KeyValue.pass_time(self, self._now_ms)
 

@@ -17,6 +17,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from .kv_leases import Clock
 
+MAX_SETBACK_MS = 60_000  # decides what an entry removes, so changing it takes a new feature level
+
 _TAKEN = b"/" + TAKEN
 
 
@@ -51,6 +53,10 @@ class TimedLeases(Leases):
     def clock(self) -> "Clock":  # type: ignore[override]  # nobody sets it
         """The attributes, for a snapshot."""
         return self.term, self.origin_ms, self.earliest_ms, self.latest_ms, self.overdue_ms, self.reached_ms
+
+    def must_catch_up(self, latest_ms: int) -> bool:
+        """Whether the overdue leases must all go before a new bound, or `reached_ms` would postpone new deadlines."""
+        return self.overdue_ms > 0 and self.overdue_ms + latest_ms - self.origin_ms < self.reached_ms - MAX_SETBACK_MS
 
     def set_time(self, term: int, earliest_ms: int, latest_ms: int) -> None:
         """Adopt the bounds in a `TIME` entry."""

@@ -104,8 +104,18 @@ def behind(monkeypatch):
     return timed
 
 
-def test_no_query_sees_an_overdue_key_even_if_the_clock_goes_back(behind):
+def test_clock_that_is_corrected_while_keys_are_overdue_does_not_stick(behind):
     behind.set_time(0)
+    behind.put(b"new", ttl_ms=1000)
+    assert behind.has(b"new") and not behind.has(b"z")
+
+    behind.set_time(2000)
+
+    assert not behind.has(b"new")
+
+
+def test_no_query_sees_an_overdue_key_even_if_the_time_comes_into_doubt(behind):
+    behind.set_time(0, DAY_MS)
 
     assert not behind.has(b"z")
     assert behind.store.read(kv_commands.GET_USED + b"z").value == (None, False)

@@ -33,17 +33,27 @@ FLOODS = (
     _bug("downtime does not count", _DEADLINES, "wall_ms = now_ms + self.earliest_ms", "wall_ms = now_ms"),
     _bug("a key expires by the latest time", _DEADLINES, "earliest_ms - self.origin_ms", "latest_ms - self.origin_ms"),
     _bug("a deadline counts from the earliest time", _DEADLINES, "else self.latest_ms", "else self.earliest_ms"),
-    _bug("a leader trusts its own clock", _TIMEKEEPER, "set_time(*bounds)", "set_time(self._own_ms(), self._own_ms())"),
-    _bug("a sole member notices a step late", _TIMEKEEPER, "= not self._poll.silent()", "= False"),
-    _bug("a read does not wait for the time", _TIMEKEEPER, "bool(self._awaits_time(node.term))", "False"),
+    _bug(
+        "a leader trusts its own clock",
+        _TIMEKEEPER,
+        "set_time(*bounds)",
+        "set_time(*[self._poll.least[self._node.id]] * 2)",
+    ),
+    _bug(
+        "a sole member notices a step late",
+        "raft/driver/server",
+        "- keeper.offset_ms) <= STEP_MS",
+        "- keeper.offset_ms) >= 0",
+    ),
+    _bug("a read does not wait for the time", _TIMEKEEPER, "bool(self._awaits_time(node.term, query))", "False"),
     _bug(
         "an overdue key is visible", _DEADLINES, "self.overdue_ms = now_ms if is_behind else 0", "self.overdue_ms = 0"
     ),
     _bug(
         "a local read does not wait for the time",
-        "actors/supervision/node_view",
-        "not self._timekeeper.is_awaited",
-        "True",
+        _TIMEKEEPER,
+        " and not self.is_awaited()",
+        "",
     ),
     Mutation(
         "floods: a granted lease follows the wall clock",

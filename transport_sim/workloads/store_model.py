@@ -210,6 +210,8 @@ class State:
         """Return the state that has adopted the bounds in a `TIME` entry, before anything expires by them."""
         clock = self.clock or Clock(term, latest_ms)
         origin_ms = clock.origin_ms
+        if clock.overdue_ms and clock.overdue_ms + latest_ms - origin_ms + 60_000 < clock.reached_ms:
+            return self.expire(clock.overdue_ms).at_time(term, earliest_ms, latest_ms)  # the clock was set back
         clock = clock._replace(term=term, earliest_ms=earliest_ms - origin_ms, latest_ms=latest_ms - origin_ms)
         return replace(self, clock=clock, histories=(*self.histories, History(2, (2,)))[:2])
 
