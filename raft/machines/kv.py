@@ -194,11 +194,11 @@ class KeyValue:
         KeyValue.pass_time(self, self._now_ms)
 
     def __quorate_awaits_time__(self, term: int, query: "bytes | None" = None) -> bool:
-        """Whether keys may have expired before this term began: any, or those in the answer to a query."""
+        """Whether keys may have expired before this term began: any, or those that bear on the answer to a query."""
         leases = self._leases
         if leases.term == term or len(leases) == leases.counts[GRANTED]:
             return False
-        if query is None or query[:1] == bytes([LEASES]):
+        if query is None or query[:1] == bytes([LEASES]) or query[:2] == QUEUE_PREFIX:
             return True
         keys = [query[2:] if query[:2] == GET_USED else query[3:]]  # a get has the key's length before it
         if query[:1] == bytes([RANGE]):

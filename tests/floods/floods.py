@@ -26,7 +26,7 @@ from .programs import DelayedJobs, Locks, News, OwnKeys, Sizes
 
 BUDGETS_BYTES = (24_000, 24_000, 40_000)
 QUOTA_BYTES = 48_000  # enough for the programs' own keys, but not for a flood beside them
-HISTORY_BYTES = 32_000  # likewise
+HISTORY_BYTES = 48_000  # likewise; the reserves of the queues alone take 25,000
 SEGMENT_BYTES = 400_000  # a sixth is guaranteed to one entry
 DOWNTIMES_S = (0, 2, 10, 2 * 3600, 3 * DAY_S, 21 * DAY_S)
 ERRORS_S = (-30 * DAY_S, -3 * DAY_S, 3 * DAY_S, 90 * DAY_S)
