@@ -218,7 +218,8 @@ class NotAdmitted(Unauthorized):
             f"it does not have this account's secret, {file}; a member without a secret admits only its own account, "
             "so run this as that account, or with a token that it prints with quorate token create NAME. Give a token "
             "with --token-file or QUORATE_TOKEN (in Python: token=, because a client with endpoints does not read "
-            "QUORATE_TOKEN), and keys with --key-file and --server-key"
+            "QUORATE_TOKEN), and keys with --key-file and --server-key. If this is its account, use the member's HOME "
+            "and XDG_STATE_HOME, and check that the endpoint is its client port"
         )
         return cls(node, "", why)
 

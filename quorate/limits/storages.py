@@ -81,7 +81,7 @@ class Storage(_BaseStorage, blocking.Storage, blocking.MovingWindowSupport, bloc
         return run(MovingWindow(self._calls(), key, self._timeout, expiry).acquire(limit, amount))
 
     def get_moving_window(self, key: str, limit: int, expiry: int) -> tuple[float, int]:
-        return run(MovingWindow(self._calls(), key, self._timeout, expiry).stats())
+        return run(MovingWindow(self._calls(), key, self._timeout, expiry).stats(limit))
 
     def acquire_sliding_window_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
         return run(SlidingWindow(self._calls(), key, self._timeout, expiry).acquire(limit, amount))
@@ -128,7 +128,7 @@ class AsyncStorage(_BaseStorage, aio.Storage, aio.MovingWindowSupport, aio.Slidi
         return await MovingWindow(await self._calls(), key, self._timeout, expiry).acquire(limit, amount)
 
     async def get_moving_window(self, key: str, limit: int, expiry: int) -> tuple[float, int]:
-        return await MovingWindow(await self._calls(), key, self._timeout, expiry).stats()
+        return await MovingWindow(await self._calls(), key, self._timeout, expiry).stats(limit)
 
     async def acquire_sliding_window_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
         return await SlidingWindow(await self._calls(), key, self._timeout, expiry).acquire(limit, amount)

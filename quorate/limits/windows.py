@@ -36,6 +36,8 @@ from quorate.raft.machines.kv_commands import LIMITS_ROOT
 MAX_TIMEOUT_S = 60  # a total lives this much longer than its hits, so that it cannot start over in the middle of a call
 MAX_PERIOD_DAYS = 180  # a total lives for two periods, and a TTL is at most a year
 TTL_RESOLUTION_S = 0.001
+EXHAUSTED = sys.maxsize  # the cost that a limit reports while there is no space for it
+RETRY_S = 60  # and when a fixed window then says to try again
 
 
 class _State(NamedTuple):
@@ -73,6 +75,16 @@ class Window:
     async def clear(self) -> None:
         await self._calls.delete_prefix(self._prefix, self._deadline.left_s)
 
+    async def _is_refused(self) -> bool:
+        """Whether a limit without keys would be refused. It must then look exhausted to callers that only ask."""
+        try:
+            await updates.hit(self._calls, self._prefix + b"window", 1, 0, 0, self._deadline.left_s)
+        except StoreFull:
+            return True
+        except CommandRefused:
+            pass  # below feature level 8, there is no space to fill
+        return False
+
     async def _ttl_of(self, item: Item) -> float | None:
         """Return the seconds until a key expires; None if it has expired or been replaced. This takes a log entry."""
         try:
@@ -88,16 +100,20 @@ class FixedWindow(Window):
         try:
             return await self._calls.incr(self._prefix + b"count", amount, ttl=expiry, timeout=self._deadline.left_s)
         except StoreFull:
-            return sys.maxsize  # beyond any limit
+            return EXHAUSTED
 
     async def count(self) -> int:
-        return int(await self._calls.get(self._prefix + b"count", self._deadline.left_s) or 0)
+        count = await self._calls.get(self._prefix + b"count", self._deadline.left_s)
+        if count is None:
+            return EXHAUSTED if await self._is_refused() else 0
+        return int(count)
 
     async def end(self) -> float:
         """Return when the period ends, on this host's clock."""
         page = await self._calls.prefix(self._prefix + b"count", timeout=self._deadline.left_s)
-        left_s = await self._ttl_of(page.items[0]) if page.items else None
-        return time.time() + (left_s or 0)
+        if not page.items:
+            return time.time() + (RETRY_S if await self._is_refused() else 0)
+        return time.time() + (await self._ttl_of(page.items[0]) or 0)
 
 
 class _RunningTotal(Window):
@@ -145,10 +161,12 @@ class MovingWindow(_RunningTotal):
             return await self._acquire_below_level_8(limit, amount)
         return is_admitted or (not amount and cost <= limit)
 
-    async def stats(self) -> tuple[float, int]:
+    async def stats(self, limit: int) -> tuple[float, int]:
         """Return the time of the oldest hit in the window, on this host's clock, and the cost of all hits in it."""
         try:
             _, cost, age_s = await self._hit(0, 0)
+        except StoreFull:
+            return time.time(), limit
         except CommandRefused:
             return await self._stats_below_level_8()
         # A hit counts through the final millisecond of its period.
@@ -213,6 +231,8 @@ class SlidingWindow(_RunningTotal):
     async def stats(self) -> tuple[int, float, int, float]:
         """Return the previous period's cost and for how long it still counts, then the same for the current one."""
         state, periods = await self._read_periods()
+        if state.total is None and await self._is_refused():
+            return 0, 0, EXHAUSTED, 2 * self._expiry - TTL_RESOLUTION_S
         previous_cost = periods.current - periods.previous
         current_cost = state.position - periods.current
         # `limits` takes this modulo the period, so a whole period would mean that the reset is due now.

@@ -119,7 +119,7 @@ class Hit:
     """Adds an amount to the moving window at a key, unless that would exceed a limit; see `kv_windows`.
 
     The result's value holds whether the amount was added, the cost of all hits in the window, and the age of the oldest
-    in milliseconds. An amount of 0 only asks for these.
+    in milliseconds. An amount of 0 only asks for these, and is refused if a new limit would be.
 
     Args:
         ttl_ms: the window's period.

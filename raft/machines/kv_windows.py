@@ -8,7 +8,7 @@ A large window shares one mark among the hits of a short *slice* of its period. 
 which bounds the size and errs on the strict side.
 """
 
-from .kv_commands import MAX_VALUE_BYTES, PUT_WITH_TTL
+from .kv_commands import LIMITS_ROOT, MAX_VALUE_BYTES, PUT, PUT_WITH_TTL
 from .kv_leases import GRANTED
 from .kv_outcomes import DONE, Result
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 EXACT_MARKS = 1024  # a window with fewer marks gives each millisecond its own
 SLICES = 256
 SLICES_WHEN_FULL = 16  # for every window, while the space for limits is full
+NEW_LIMIT_BYTES = 1024  # a value of this size needs as much space as a new limit of any strategy
 
 MAX_COST = (1 << 48) - 1  # totals and times wrap around beyond this
 _MARK = 12
@@ -31,6 +32,10 @@ def admit(
     store: "UpdatedStore", key: bytes, period_ms: int, amount: int, limit: int
 ) -> "tuple[Operation | None, Result]":
     """Return the put that adds a hit, if its window has room, and the result; see `kv_updates.Hit`."""
+    if not amount and key.startswith(LIMITS_ROOT) and store._value_of(key) is None:
+        refusal = store._refusal_of([(PUT, key, bytes(NEW_LIMIT_BYTES), 0)])
+        if refusal is not None:
+            return None, refusal
     marks, now_ms = _window_of(store, key)
     first = _first_since(marks, now_ms, period_ms)
     total = _total_at(marks, len(marks) - _MARK)

@@ -27,7 +27,7 @@ FLOODS = (
     ),
     _bug("a refused hit goes unreported", _EVICTION, "self._tally(_LIMITS, 0, 1)", "pass"),
     _bug("a lost session goes unreported", _EVICTION, "int(key in self._uses or group", "int(group"),
-    _bug("a full space admits every hit", "quorate/limits/windows", "return sys.maxsize", "return 0"),
+    _bug("a full space admits every hit", "quorate/limits/windows", "return EXHAUSTED\n", "return 0\n"),
     _bug("a moving window forgets early", "raft/machines/kv_windows", "& MAX_COST > period_ms", "& MAX_COST > 500"),
     # A TTL and a delay count real time.
     _bug("downtime does not count", _DEADLINES, "wall_ms = now_ms + self.earliest_ms", "wall_ms = now_ms"),

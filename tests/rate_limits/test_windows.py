@@ -137,10 +137,12 @@ def test_full_space_refuses_only_new_limits_until_the_budget_is_raised(cluster, 
 
     assert 5 < len(users) < 15
     assert all([limiter.hit(limit, user) for _ in range(3)] == [True, True, False] for user in users)
-    assert not limiter.hit(limit, "new")
+    assert not limiter.hit(limit, "new") and not limiter.test(limit, "new")
+    stats = limiter.get_window_stats(limit, "new")
+    assert stats.remaining == 0 and stats.reset_time > time.time() + 30
     cluster.put("own", bytes(20_000))
     cluster.cluster.set_eviction_budget(20_000)
-    assert limiter.hit(limit, "new")
+    assert limiter.test(limit, "new") and limiter.hit(limit, "new")
 
 
 @pytest.mark.parametrize("strategy", [MOVING])

@@ -158,7 +158,10 @@ class State:
         if growth > 0 and self.used_bytes + growth > self.quota:
             return self._evict(), ("invalid", None)
         changes = state.changes[len(self.changes) :]
-        if cache_model.exceeds_space(self, state, (key for _, key, _ in changes)):
+        tried = state
+        if command[0] == "hit" and not command[3] and command[1] not in self.items:  # it asks whether a limit would fit
+            tried = state._put(command[1], bytes(1024))
+        if cache_model.exceeds_space(self, tried, (key for _, key, _ in tried.changes[len(self.changes) :])):
             refused = replace(self, tallies=cache_model.tallied(self, cache_model.LIMITS, 0, 1))
             return refused._evict(), ("invalid", None)
         written = [key for _, key, value in changes if value is not None]
