@@ -26,6 +26,7 @@ from quorate import AsyncMember, KeyValue, LocalCluster, Member
 from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
 from quorate.actors.runtime.timers import SystemWall
+from quorate.actors.storage.bootstrap import restore
 from quorate.client.store import updates
 from quorate.daemon.local_daemons import free_ports
 from quorate.limits import AsyncStorage
@@ -173,42 +174,29 @@ def _cpu_us(call: Callable[[], object]) -> float:
 @main.command()
 @click.option("--keys", type=click.IntRange(min=1), default=1_000_000, show_default=True)
 def expiry(keys: int) -> None:
-    """Stop three members, and start them with their clocks beyond the TTL of all keys. Needs 4 GB of memory."""
-    names = ("n1", "n2", "n3")
-    peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in zip(names, free_ports(len(names)), strict=True))
-    with home() as folder, Manager() as manager:
-        for phase in (_fill, _expire):
-            with ProcessPoolExecutor(len(names)) as pool:
-                each = partial(phase, peers, folder, keys, manager.Barrier(len(names), timeout=TIMEOUT_S))
-                results = list(pool.map(each, names))
+    """Start three members from a backup, with their clocks beyond the TTL of all its keys. Needs 4 GB of memory."""
+    peers = {f"n{number}": f"127.0.0.1:{port}" for number, port in enumerate(free_ports(3), 1)}
+    with home() as folder, Manager() as manager, ProcessPoolExecutor(len(peers)) as pool:
+        with LocalCluster(1, machine=partial(_prefilled, _puts(b"key/", keys))) as cluster:
+            cluster.put("plain", "", timeout=TIMEOUT_S)
+            cluster.cluster.backup(folder / "backup", timeout=TIMEOUT_S)
+        restore(folder / "backup", folder / "data", peers)
+        together = manager.Barrier(len(peers), timeout=TIMEOUT_S)
+        results = list(pool.map(partial(_expire, peers, folder / "data", keys, together), peers))
     stall_ms, ready_s, gone_s = map(max, zip(*results, strict=True))
     click.echo(f"ready after {ready_s:.1f} s, and all keys deleted after {gone_s:.1f} s; no read has seen one")
     click.echo(f"longest stall of a member: {stall_ms:.0f} ms")
     raise SystemExit(stall_ms > MAX_STALL_MS)
 
 
-def _member(peers: str, folder: Path, name: str) -> Member:
-    return Member(name=name, peers=peers, data_dir=folder / name, start_timeout=TIMEOUT_S)
-
-
-def _fill(peers: str, folder: Path, keys: int, together: Barrier, name: str) -> tuple[float, ...]:
-    with _member(peers, folder, name) as member:
-        if name == "n1":
-            member.cluster.set_quota(None)
-            for command in _puts(b"key/", keys):
-                run(member._async._command(command, TIMEOUT_S))
-        together.wait()
-    return ()
-
-
-def _expire(peers: str, folder: Path, keys: int, together: Barrier, name: str) -> tuple[float, ...]:
+def _expire(peers: dict[str, str], folder: Path, keys: int, together: Barrier, name: str) -> tuple[float, ...]:
     real_ms = SystemWall.wall_ms
     SystemWall.wall_ms = staticmethod(lambda: real_ms() + 2000 * DAY_S)
     meter = background.call(partial(StallMeter, samples_stacks=False), TIMEOUT_S)
     began_s = time.monotonic()
-    with _member(peers, folder, name) as member:
+    with Member(name=name, peers=peers, data_dir=folder / name, start_timeout=TIMEOUT_S) as member:
         ready_s = time.monotonic() - began_s
-        while member.usage(TIMEOUT_S).keys:
+        while member.usage(TIMEOUT_S).keys > 1:
             if member.get(b"key/%d" % (keys - 1), TIMEOUT_S) is not None:
                 raise click.ClickException("a read has returned an expired key")
             time.sleep(0.1)
