@@ -85,7 +85,7 @@ class Besieged:
             secured = ("--allow-list", allowed)
         self.daemons = [closing(daemon) for daemon in trio(folder)]
         for daemon in self.daemons:
-            daemon.arguments += [*secured, "--key-file", folder / daemon.id] if keys else []
+            daemon.arguments += [*secured, "--key-file", folder / daemon.id] if keys else ["--insecure-bind"]
             daemon.start()
         for daemon in self.daemons:
             until(lambda daemon=daemon: daemon.is_ready, f"is {daemon.id} ready: {daemon.logged}")

@@ -202,7 +202,7 @@ def test_member_cannot_roll_back_once_the_level_has_risen(tmp_path, closing):
 )
 def test_member_of_0_4_that_restarts_at_level_1_is_not_refused(alone, tmp_path, closing):
     """Without a snapshot and a leader, it does not know that the entry which raised the level is committed."""
-    cluster = closing(Daemons(tmp_path, programs={"n1": released(PREVIOUS)}))
+    cluster = closing(Daemons(tmp_path, programs={"n1": released(PREVIOUS), "n2": TODAYS}))
     cluster.never_join()
     cluster.start("n1", "n2")  # which also bootstrap together
     cluster.ready("n1", "n2")
