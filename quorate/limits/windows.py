@@ -165,6 +165,9 @@ class MovingWindow(_RunningTotal):
         """Return the time of the oldest hit in the window, on this host's clock, and the cost of all hits in it."""
         try:
             _, cost, age_s = await self._hit(0, 0)
+            if age_s == self._expiry:  # the hit has left the window, but counts through the final millisecond
+                await self._calls.loop.sleep(TTL_RESOLUTION_S)
+                _, cost, age_s = await self._hit(0, 0)
         except StoreFull:
             return time.time(), limit
         except CommandRefused:
