@@ -44,7 +44,10 @@ class TimedLeases(Leases):
     def succeeding(leases: Leases, origin_ms: int) -> "TimedLeases":
         """Take over the leases of a store that has known only log time."""
         timed = TimedLeases((0, origin_ms, 0, 0, 0, 0))
-        timed.of, timed.last, timed.counts, timed.by_id = leases.of, leases.last, leases.counts, leases.by_id
+        timed.of = leases.of
+        timed.last = leases.last
+        timed.counts = leases.counts
+        timed.by_id = leases.by_id
         timed._by_end = leases._by_end
         timed._by_deadline = leases._by_end.copy()
         return timed

@@ -6,7 +6,7 @@ smaller ones alone. Within a group, the victim is the least recently written key
 
 - A `cache` loses its large values first, since its small ones may be locks and counters.
 - `sessions` that nobody has used go first. Members see different reads, so a reader reports a use in a command, but
-  only if the session has none yet, or is on its way out.
+  only if the session has none yet, or its last one is old.
 - `limits` are never evicted. They have a *space* of their own, as large as the budget, which refuses new ones.
 
 The order follows from the keys, their revisions and the uses, so snapshots record only the uses and the counters.

@@ -26,7 +26,9 @@ class SortedSet:
     def copy(self) -> "SortedSet":
         """Return a set with the same items."""
         other = SortedSet()
-        other.least, other._blocks, other._bounds = self.least, [block[:] for block in self._blocks], self._bounds[:]
+        other.least = self.least
+        other._blocks = [block[:] for block in self._blocks]
+        other._bounds = self._bounds[:]
         return other
 
     def add(self, item: "Any") -> None:
