@@ -183,10 +183,10 @@ def expiry(keys: int) -> None:
         restore(folder / "backup", folder / "data", peers)
         together = manager.Barrier(len(peers), timeout=TIMEOUT_S)
         results = list(pool.map(partial(_expire, peers, folder / "data", keys, together), peers))
-    stall_ms, ready_s, gone_s = map(max, zip(*results, strict=True))
+    start_stall_ms, stall_ms, ready_s, gone_s = map(max, zip(*results, strict=True))
     click.echo(f"ready after {ready_s:.1f} s, and all keys deleted after {gone_s:.1f} s; no read has seen one")
-    click.echo(f"longest stall of a member: {stall_ms:.0f} ms")
-    raise SystemExit(stall_ms > MAX_STALL_MS)
+    click.echo(f"longest stall of a member: {start_stall_ms:.0f} ms until it was ready, and {stall_ms:.0f} ms later")
+    raise SystemExit(max(start_stall_ms, stall_ms) > MAX_STALL_MS)
 
 
 def _expire(peers: dict[str, str], folder: Path, keys: int, together: Barrier, name: str) -> tuple[float, ...]:
@@ -196,13 +196,15 @@ def _expire(peers: dict[str, str], folder: Path, keys: int, together: Barrier, n
     began_s = time.monotonic()
     with Member(name=name, peers=peers, data_dir=folder / name, start_timeout=TIMEOUT_S) as member:
         ready_s = time.monotonic() - began_s
+        start_stall_ms = 1000 * background.call(meter.take, TIMEOUT_S).cpu_s
         while member.usage(TIMEOUT_S).keys > 1:
             if member.get(b"key/%d" % (keys - 1), TIMEOUT_S) is not None:
                 raise click.ClickException("a read has returned an expired key")
             time.sleep(0.1)
-        figures = 1000 * background.call(meter.take, TIMEOUT_S).cpu_s, ready_s, time.monotonic() - began_s
+        gone_s = time.monotonic() - began_s
+        stall_ms = 1000 * background.call(meter.take, TIMEOUT_S).cpu_s
         together.wait()
-    return figures
+    return start_stall_ms, stall_ms, ready_s, gone_s
 
 
 if __name__ == "__main__":

@@ -48,6 +48,8 @@ class TimedLeases(Leases):
         timed.last = leases.last
         timed.counts = leases.counts
         timed.by_id = leases.by_id
+        timed._pages = leases._pages
+        timed._kept = leases._kept
         timed._by_end = leases._by_end
         timed._by_deadline = leases._by_end.copy()
         return timed

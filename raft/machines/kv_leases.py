@@ -25,9 +25,12 @@ if TYPE_CHECKING:
     Clock = tuple[int, int, int, int, int, int]
     # A lease's id, its TTL and its remaining time in milliseconds, and some of its keys.
     Listed = tuple[int, int, int, list[bytes]]
+    # Leases with their ids.
+    Rows = list[tuple[int, "Lease"]]
 
 MAX_LEASES = 100_000  # granted leases; implicit ones are limited by the quota, like their keys
 MAX_LISTED_BYTES = 256 * 1024  # a response ends with the lease or key that reaches this size
+_PAGE = 256  # consecutive ids, among which a snapshot looks for leases
 _LISTED_BYTES = 32  # what a lease or a key adds to a response, besides the key itself
 PACED_LEVEL = 7  # the first feature level at which `MAX_EXPIRED` applies
 MAX_EXPIRED = 2048  # leases plus keys at one entry: about 15 ms of work, and more than a command can create
@@ -112,21 +115,6 @@ class Lease:
         self.keys: set[bytes] = set()
 
 
-class LeaseRows:
-    """Every lease at one moment, with its id and sorted by that. Only their keys may have changed since."""
-
-    def __init__(self, by_id: "dict[int, Lease]") -> None:
-        # Much faster than a copy of the dict. It is in order, since ids only grow, and a renewal keeps its place.
-        self._ids = list(by_id)
-        self._leases = list(by_id.values())
-
-    def __len__(self) -> int:
-        return len(self._ids)
-
-    def __iter__(self) -> "Iterator[tuple[int, Lease]]":
-        return zip(self._ids, self._leases)
-
-
 class Leases:
     """All leases.
 
@@ -150,6 +138,11 @@ class Leases:
         self.vacated: list[int] = []
         self.by_id: dict[int, Lease] = {}
         self._by_end = SortedSet()  # the expiry and the id of each lease
+        self._pages: dict[int, int] = {}  # the number of leases in each page that has any
+        self._kept: dict[object, dict[int, Lease]] = {}  # the old leases that each open snapshot may still need
+
+    def __getstate__(self) -> "dict[str, object]":
+        return dict(self.__dict__, _kept={})  # a copy has no open snapshots
 
     def __len__(self) -> int:
         return len(self.by_id)
@@ -170,6 +163,7 @@ class Leases:
         """Add a new lease, or one from a snapshot."""
         self.by_id[id] = lease
         self.counts[lease.kind] += 1
+        self._pages[id // _PAGE] = self._pages.get(id // _PAGE, 0) + 1
         self._index(id, lease)
 
     def _index(self, id: int, lease: Lease) -> None:
@@ -190,6 +184,7 @@ class Leases:
         lease = self.by_id[id]
         renewed.keys = lease.keys
         self.by_id[id] = renewed
+        self._keep(id, lease)
         self._unindex(id, lease)
         self._index(id, renewed)
 
@@ -229,7 +224,11 @@ class Leases:
         lease = self.by_id.pop(id, None)
         if lease is None:
             return None
+        self._keep(id, lease)
         self.counts[lease.kind] -= 1
+        self._pages[id // _PAGE] -= 1
+        if not self._pages[id // _PAGE]:
+            del self._pages[id // _PAGE]
         self._unindex(id, lease)
         return sorted(lease.keys)
 
@@ -257,9 +256,28 @@ class Leases:
             ended += 1
         return gone
 
-    def items(self) -> LeaseRows:
-        """Return the leases for a snapshot. Later commands do not affect them."""
-        return LeaseRows(self.by_id)
+    def items(self) -> "Iterator[Rows]":
+        """Return the leases for a snapshot, sorted by id, in short lists. Later commands affect only their keys."""
+        pages = self._read()
+        next(pages)  # only a started generator runs its cleanup when it is dropped
+        return pages
+
+    def _read(self) -> "Iterator[Rows]":
+        by_id, last, pages = self.by_id, self.last, sorted(self._pages)
+        reader = object()
+        kept = self._kept[reader] = {}
+        try:
+            yield []
+            for page in pages:
+                ids = range(page * _PAGE, min((page + 1) * _PAGE, last + 1))
+                yield [(id, kept.pop(id, None) or by_id[id]) for id in ids if id in kept or id in by_id]
+        finally:
+            del self._kept[reader]
+
+    def _keep(self, id: int, lease: Lease) -> None:
+        """Copy on write: save a lease that has been replaced or removed, for the snapshots that are being read."""
+        for kept in self._kept.values():
+            kept.setdefault(id, lease)
 
     def page(
         self, first: int, last: int, first_key: bytes, now_ms: int

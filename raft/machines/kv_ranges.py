@@ -18,7 +18,8 @@ _BLOCK = 512  # keys per block; an insertion moves at most about this many
 _RUN = 4096  # keys per run; sorting this many takes a millisecond or two
 _STRIDE = 197  # coprime to the size of a block
 _STEPS = 16  # merge steps per range query while many changes are pending
-_DEAD = 32  # one extra merge step per this many keys removed, or skipped by a query
+_DEAD = 48  # one extra merge step per this many keys removed, or skipped by a query
+_STEP_KEYS = 8  # a step costs as much as merging this many keys, and one more for each run
 _SHARE = 32  # re-sort all keys if more than 1 in 32 has changed; that is fast for a mostly sorted list
 
 
@@ -93,6 +94,7 @@ class Order:
         self._settling: Iterator[list[bytes]] | None = None  # merges a large backlog of changes incrementally
         self._readers = 0  # active readers; while there are any, blocks are copied on write
         self._dead = 0  # keys removed or skipped since the last extra merge step, see `_DEAD`
+        self._owed_keys = 0  # how many the current `_settle_some` has yet to merge
 
     def __getstate__(self) -> "dict[str, Any]":
         return dict(self.__dict__, _settling=None, _readers=0)  # generators cannot be copied
@@ -181,6 +183,9 @@ class Order:
                 for run in self._runs:
                     self._changed.update(dict.fromkeys(run))
                 self._runs = []
+        while blocks:  # freeing them all at once would touch every key
+            blocks.pop()
+            yield []
 
     def _end_run(self) -> None:
         if self._changed:
@@ -188,15 +193,23 @@ class Order:
             self._changed = {}
 
     def _settle_some(self, steps: int) -> None:
-        """Merge some pending changes: `steps` steps, plus those owed for removed keys."""
-        steps += self._dead // _DEAD
+        """Merge some pending changes: `steps` steps, plus those owed for removed keys.
+
+        A block without changes counts for little, so removals of neighbouring keys leave no long stretch to skip.
+        """
+        self._owed_keys = _BLOCK * (steps + min(self._dead // _DEAD, _STEPS))
         self._dead = 0
         if self._settling is None:
-            self._settling = self.read(lambda keys: [key for key in keys if key in self._values])
-        for _ in range(steps):
+            self._settling = self.read(self._still_there)
+        while self._owed_keys > 0:
+            self._owed_keys -= _STEP_KEYS + len(self._runs)
             if next(self._settling, None) is None:
                 self._settling = None
                 return
+
+    def _still_there(self, keys: "list[bytes]") -> "list[bytes]":
+        self._owed_keys -= len(keys)
+        return [key for key in keys if key in self._values]
 
     def _settle(self) -> None:
         """Merge the most recent changes immediately."""

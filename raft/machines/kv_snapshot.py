@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from .kv_eviction import Records
-    from .kv_leases import Clock, LeaseRows
+    from .kv_leases import Clock, Rows
     from .kv_view import Stored
 
     # Keys, and their values suffixed with their revisions.
@@ -66,7 +66,8 @@ def encode(
     mark = MARK if quota_bytes is None else MARK_4 if clock else MARK_2 if eviction is None else MARK_3
     sections: list[Iterable[bytes]] = [
         _head_pieces(mark, quota_bytes, clock, eviction),
-        _lease_pieces(mark, leases.last, leases.items()),
+        [_numbers(leases.last, len(leases))],
+        _lease_pieces(mark, leases.items()),
     ]
     for part in history.parts_for(b"", True):
         sections.append(_change_pieces(part.first, part.items()))
@@ -97,14 +98,16 @@ def _head_pieces(
             yield key_field(name, 0) + _numbers(*counters[name])
 
 
-def _lease_pieces(mark: bytes, last: int, leases: "LeaseRows") -> "Iterator[bytes]":
-    yield _numbers(last, len(leases))
-    for id, lease in leases:
-        row = struct.pack(">QQQ", id, lease.ttl_ms, lease.until_ms)
-        if mark == MARK_4:
-            yield row + struct.pack(">Bq", lease.kind, _NO_LEAD if lease.lead_ms is None else lease.lead_ms)
-        else:
-            yield row if mark == MARK else row + bytes([lease.kind])
+def _lease_pieces(mark: bytes, pages: "Iterable[Rows]") -> "Iterator[bytes]":
+    for rows in pages:
+        yield b"".join([_lease_row(mark, id, lease) for id, lease in rows])
+
+
+def _lease_row(mark: bytes, id: int, lease: Lease) -> bytes:
+    row = struct.pack(">QQQ", id, lease.ttl_ms, lease.until_ms)
+    if mark == MARK_4:
+        return row + struct.pack(">Bq", lease.kind, _NO_LEAD if lease.lead_ms is None else lease.lead_ms)
+    return row if mark == MARK else row + bytes([lease.kind])
 
 
 def _change_pieces(first: int, changes: "list[tuple[bytes, bytes | None]]") -> "Iterator[bytes]":
@@ -194,6 +197,8 @@ def _decode_leases(reader: Reader, mark: bytes, leases: Leases) -> None:
             raise MalformedCommand(f"there is no kind of lease {kind}")
         if id in leases:
             raise MalformedCommand(f"lease {id} occurs twice")
+        if id > leases.last:
+            raise MalformedCommand(f"lease {id} is newer than the newest")
         leases.add(id, Lease(ttl_ms, until_ms, kind, leads.setdefault(lead_ms, lead_ms)))
 
 
@@ -209,20 +214,29 @@ def _decode_history(reader: Reader, mark: bytes) -> History:
 
 
 def _runs(reader: Reader, count: int, leases: Leases) -> "Iterator[Run]":
+    # Keys get their leases one chunk later. Otherwise two tables of equal size would both be resized in one step.
+    unattached: tuple[list[bytes], list[bytes]] = [], []
     for keys, values, leased in kv_commands.decode_runs(reader.rest(), 8, 8):
         count -= len(keys)
         if count < 0:
             break
-        if leased.count(_NO_LEASE) != len(leased):
-            for key, field in zip(keys, leased):
-                if field != _NO_LEASE:
-                    lease = int.from_bytes(field, "big")
-                    if lease not in leases:
-                        raise MalformedCommand(f"there is no lease {lease}")
-                    leases.attach(key, lease)
+        _attach(leases, *unattached)
+        unattached = keys, leased
         yield keys, values
+    _attach(leases, *unattached)
     if count:
         raise MalformedCommand("it ends too early" if count > 0 else "bytes follow its end")
+
+
+def _attach(leases: Leases, keys: "list[bytes]", fields: "list[bytes]") -> None:
+    if fields.count(_NO_LEASE) == len(fields):
+        return
+    for key, field in zip(keys, fields):
+        if field != _NO_LEASE:
+            lease = int.from_bytes(field, "big")
+            if lease not in leases:
+                raise MalformedCommand(f"there is no lease {lease}")
+            leases.attach(key, lease)
 
 
 def _numbers(*numbers: int) -> bytes:

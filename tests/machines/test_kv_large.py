@@ -12,9 +12,10 @@ from quorate.actors.machine import with_sessions
 from quorate.actors.machine_guard import MachineGuard
 from quorate.actors.runtime import slices
 from quorate.raft.entries import COMMAND, Entry
-from quorate.raft.machines import kv_leases, kv_queue_commands, kv_sorted, kv_transactions
+from quorate.raft.machines import kv_leases, kv_queue_commands, kv_ranges, kv_snapshot, kv_sorted, kv_transactions
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.kv_commands import PUT_WITH_TTL, put
+from quorate.raft.machines.kv_deadlines import TimedLeases
 from quorate.raft.machines.session_commands import PLAIN, STORE, stamp
 from quorate.raft.machines.session_table import SessionLimits
 from tests.support.work import Work
@@ -68,12 +69,51 @@ def test_snapshot_begins_without_a_row_for_each_lease_and_ignores_later_renewals
     for _ in range(5000):
         leases.grant(1000, 0)
     with Work() as work:
-        rows = leases.items()
+        pages = leases.items()
     leases.keep_alive(1, 500)
     leases.end(2)
+    leases = TimedLeases.succeeding(leases, 0)
+    leases.keep_alive(1, 600)
+    leases.grant(1000, 600)
+    for id in range(4000, 5001):
+        leases.end(id)
 
-    assert work.largest_bytes < 2 * sys.getsizeof(leases.by_id)
-    assert [(id, lease.until_ms) for id, lease in rows] == [(id, 1000) for id in range(1, 5001)]
+    assert work.largest_bytes < sys.getsizeof(list(range(5000))) / 4
+    assert [(id, lease.until_ms) for rows in pages for id, lease in rows] == [(id, 1000) for id in range(1, 5001)]
+    assert [id for rows in leases.items() for id, _ in rows] == [1, *range(3, 4000), 5001]
+
+
+def test_dropped_snapshot_keeps_no_lease():
+    store = KeyValue()
+    store.apply(kv_leases.grant(1000))
+    store.snapshot()
+
+    assert not store._leases._kept
+
+
+def test_removal_of_neighbouring_keys_leaves_a_range_query_little_to_skip(monkeypatch):
+    monkeypatch.setattr(kv_ranges, "_RUN", 256)
+    values = dict.fromkeys((b"%06d" % number for number in range(200_000)), b"")
+    order = kv_ranges.Order(values)
+    next(order.since(b""))
+
+    for number in range(30_000):
+        del values[b"%06d" % number]
+        order.remove(b"%06d" % number)
+        assert len(order._runs) < 12
+
+
+def test_restore_attaches_keys_to_their_leases_in_another_step_than_it_adds_them():
+    """Otherwise both tables would be resized in the same step."""
+    store = KeyValue()
+    store.__quorate_level__(7)
+    for number in range(3):
+        store.apply(kv_transactions.encode([], [(PUT_WITH_TTL, b"%d" % number, b"", 1000)], []))
+    data = b"".join(store.snapshot())
+    _, _, leases, _, runs = kv_snapshot.decode_runs(data[at : at + 1] for at in range(len(data)))
+
+    assert [len(leases.of) for _ in runs] == [0, 1, 2]
+    assert len(leases.of) == 3
 
 
 def test_first_job_after_a_restore_does_not_search_all_slots():

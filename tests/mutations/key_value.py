@@ -69,6 +69,7 @@ KEY_VALUE = (
         "number + 1, block[_BLOCK + 1 :])",
         BURSTS,
     ),
+    _in_store("snapshot sees a later renewal", "kv_leases", "kept.setdefault(id, lease)", "kept[id] = lease", LARGE),
     _in_store("snapshot omits the leases of keys", "kv", "self._leases.of, self._views)", "{}, self._views)"),
     _in_store(
         "snapshot sees later leases", "kv_view", "list(map(self._kept_leases.pop, keys, leases))", "leases", BURSTS
