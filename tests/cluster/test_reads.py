@@ -218,9 +218,10 @@ def test_queued_reads_are_rejected_when_the_node_stops(cluster):
 
 def test_concurrent_reads_are_all_served(cluster):
     cluster.put("key", "1", timeout=T)
+    last_index = raft_status(cluster, cluster.wait_for_leader(T)).last_index
     readers = [gevent.spawn(cluster.get, "key", T) for _ in range(200)]
 
     gevent.joinall(readers, timeout=T, raise_error=True)
 
     assert {reader.value for reader in readers} == {b"1"}
-    assert raft_status(cluster, cluster.wait_for_leader(T)).last_index <= 10
+    assert raft_status(cluster, cluster.wait_for_leader(T)).last_index == last_index

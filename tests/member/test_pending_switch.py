@@ -91,6 +91,7 @@ def test_member_names_the_cause(members):
 def test_guest_names_the_cause(members, settings):
     async def call():
         async with AsyncMember(Tally, guest=True, peers=settings[0]["peers"], wait_ready=False) as guest:
+            await asyncio.to_thread(says, guest, CAUSE)
             await check_async_calls(guest.calls)
 
     asyncio.run(call())
@@ -99,6 +100,7 @@ def test_guest_names_the_cause(members, settings):
 def test_worker_names_the_cause(members, settings, tmp_path):
     with closing(Worker(tmp_path / "log", DOUBLED, settings[0])) as worker:
         assert worker("member.start()") is None
+        worker.until(f"{CAUSE!r} in (member.why_not_ready or '')")
         check(worker(f"member.calls.add(timeout={TIMEOUT_S})"))
         check(worker(f"member.calls.total(timeout={TIMEOUT_S})"))
 
