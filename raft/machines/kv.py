@@ -597,7 +597,8 @@ class KeyValue:
         revision, a list of items, and the first key that was left out (None if there is none). Each item is a key, its
         value, the revision of its last change, and its lease (0 for none). For `kv_leases.listing`, see `Leases.page`.
         For `kv_commands.usage`, it holds `used_bytes`, the numbers of keys and of leases, and `quota_bytes`. For
-        `FULL_USAGE`, `eviction_usage` follows. For `GET_USED`, it holds the value and whether to send a `Use`.
+        `FULL_USAGE`, `eviction_usage` follows. For `GET_USED`, it holds the value and whether to send a `Use`. For
+        `kv_history.changes`, see `watcher`.
         """
         try:
             if query and query[0] == RANGE:
@@ -605,6 +606,8 @@ class KeyValue:
             if query and query[0] == LEASES:
                 first, last, first_key = kv_leases.decode_listing(query)
                 return Result(DONE, self._leases.page(first, last, first_key, self._now_ms))
+            if query and query[0] == CHANGES:
+                return Watcher(self, *kv_history.decode(query)).report()
             if len(query) == 1 and query[0] == USAGE:
                 return Result(DONE, self._quota_usage())
             if query == FULL_USAGE:

@@ -59,6 +59,10 @@ class Watcher:
             self._enter_index(parts)
         return None
 
+    def report(self) -> Result:
+        """Return a result at once: a progress response, if there is nothing else to report."""
+        return self() or self._respond()
+
     def start_waking(self, wake: "Callable[[], None]") -> None:
         """After each call that returns None, call `wake` once there may be something to report."""
         self._wake = wake

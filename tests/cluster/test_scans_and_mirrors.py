@@ -6,7 +6,9 @@ import pytest
 from quorate import Event, LocalCluster, OutOfBounds
 from quorate.actors.errors import ClusterClosed, Compacted, Unavailable
 from quorate.client.store import mirrors
-from quorate.raft.machines import kv_history
+from quorate.raft.machines import kv_commands, kv_history
+from quorate.raft.machines.kv import INVALID, Result
+from quorate.raft.machines.kv_watchers import Watcher
 from tests.support.waiting import T
 
 pytestmark = pytest.mark.contract("C8")
@@ -147,15 +149,48 @@ def test_mirror_of_an_empty_store_is_synced_at_once(cluster):
         assert take(mirror, 1) == [(b"p/a", b"1")]
 
 
-def test_listing_is_a_snapshot_although_keys_change_between_pages(cluster, before_pages):
+@pytest.mark.parametrize("is_last_release", [False, True])
+def test_listing_is_a_snapshot_although_keys_change_between_pages(cluster, before_pages, monkeypatch, is_last_release):
+    if is_last_release:
+        monkeypatch.setattr(Watcher, "report", lambda _: Result(INVALID, None, "there is no such query"))
     write(cluster, a="1", b="1", c="1", d="1")
     before_pages += [nothing, lambda: write(cluster, a=None, b="2", c="2", d=None, aa="2")]
+    before_pages += [lambda: write_elsewhere(cluster, 1)]
 
     with cluster.mirror("p/", page_size=2, timeout=T) as mirror:
         assert take(mirror, 3) == [(b"p/b", b"2"), (b"p/c", b"2"), (b"p/aa", b"2")]
         assert (len(mirror.data), mirror.synced) == (3, True)
         write(cluster, e="3")
         assert take(mirror, 1) == [(b"p/e", b"3")]
+
+
+def test_listing_leaves_changes_after_its_last_page_to_the_watch(cluster, before_pages, monkeypatch):
+    query = cluster._async._query
+
+    async def after_a_write(data, *arguments):
+        if data[0] == kv_commands.CHANGES:
+            write(cluster, a="2", b="2")
+        return await query(data, *arguments)
+
+    write(cluster, a="1", b="1")
+    before_pages += [nothing, lambda: write_elsewhere(cluster, 1)]
+    monkeypatch.setattr(cluster._async, "_query", after_a_write)
+
+    with cluster.mirror("p/", page_size=1, timeout=T) as mirror:
+        assert take(mirror, 4) == [(b"p/a", b"1"), (b"p/b", b"1"), (b"p/a", b"2"), (b"p/b", b"2")]
+
+
+def test_listing_outlasts_any_cache_traffic_between_its_pages(cluster, before_pages):
+    def flood():
+        for number in range(10 * HISTORY):
+            cluster.put(kv_commands.EVICTABLE_ROOT + b"cache/%d" % number, "page", timeout=T)
+
+    write(cluster, a="1", b="1")
+    before_pages += [flood] * 2 * mirrors.MAX_OPEN_ATTEMPTS
+
+    with cluster.mirror("p/", page_size=1, timeout=T) as mirror:
+        assert len(mirror.data) == 2
+    assert len(before_pages) == 2 * mirrors.MAX_OPEN_ATTEMPTS - 2
 
 
 def test_listing_may_take_longer_than_the_history_lasts(cluster, before_pages):

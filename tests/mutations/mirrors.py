@@ -13,11 +13,17 @@ MIRRORS = (
     _in_mirror(
         "changes between pages are not replayed", "elif 0 < self.revision < self._page.revision:", "elif False:"
     ),
-    _in_mirror("key deleted between pages stays", "self.keys.pop(event.key, None)", "pass"),
+    _in_mirror(
+        "changes after a page are replayed before it",
+        "min(next_revision - 1, last_revision)",
+        "next_revision - 1",
+        "tests/cluster/test_scans_and_mirrors.py",
+    ),
+    _in_mirror("key deleted between pages stays", "self.keys.pop(key, None)", "pass"),
     _in_mirror(
         "keys outside the prefix are replayed",
-        "elif event.key.startswith(self._prefix):",
-        "else:",
+        "is_mirrored = event.key.startswith(self._prefix)",
+        "is_mirrored = True",
         "tests/cluster/test_scans_and_mirrors.py",
     ),
     _in_mirror(

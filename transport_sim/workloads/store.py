@@ -10,7 +10,7 @@ from functools import cache, partial
 from importlib import import_module
 from itertools import islice
 from types import ModuleType
-from typing import Any
+from typing import Any, cast
 
 from quorate.raft.machines import (
     kv,
@@ -34,7 +34,16 @@ from quorate.transport_sim.world.small_limits import with_limits
 
 from .cache_model import group_usage
 from .queue_model import all_counts
-from .store_checks import CheckedWatcher, Event, QueueWatcher, WakingWatcher, check_answer, events_between, is_refused
+from .store_checks import (
+    CheckedRead,
+    CheckedWatcher,
+    Event,
+    QueueWatcher,
+    WakingWatcher,
+    check_answer,
+    events_between,
+    is_refused,
+)
 from .store_model import Answer, Command, State
 
 SMALL_LIMITS: dict[str, dict[str, object]] = {
@@ -443,6 +452,8 @@ class CheckedStore:
         """Answer a query and check the answer."""
         # An embedded member looks for schedules with a range query of its own.
         meaning = self._oracle.meanings.get(query) or ("range", *kv_ranges.decode(query))
+        if meaning[0] == "changes":
+            return cast(Result, CheckedRead(self, meaning)())
         result = self.store.read(query)
         check_answer(meaning, result, self.expected.read(meaning, self.now_ms))
         return result

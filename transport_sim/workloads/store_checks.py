@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple, Protocol
 
 from quorate.raft.machines import kv_history
@@ -122,7 +123,7 @@ class CheckedWatcher:
             if len(found) > limits.MAX_REPORTED or sum(sizes[:-1]) >= limits.MAX_REPORTED_BYTES:
                 raise self._violation(f"gets {found}, which is too much for one response")
             is_full = len(found) == limits.MAX_REPORTED or sum(sizes) >= limits.MAX_REPORTED_BYTES
-            if not found and (pending or all(self._is_known_quiet(part, 1) for part in self._parts())):
+            if not found and (pending or self._should_wait()):
                 raise self._violation("gets a progress response that it does not need")
             has_jumped = any(to >= start for to in self._replica.jumps)
             if len(found) < len(pending) and not (is_full or Exemption.REPLACED_HISTORY.covers(has_jumped)):
@@ -131,6 +132,9 @@ class CheckedWatcher:
                 raise self._violation("gets previous values from before they were recorded")
         elif not any(self._may_refuse(result, part, pending) for part in self._parts()):
             raise self._violation(f"gets {result} instead of the changes it is watching for")
+
+    def _should_wait(self) -> bool:
+        return all(self._is_known_quiet(part, 1) for part in self._parts())
 
     def _parts(self) -> range:
         """Return the indexes of the histories that concern this watch. Nothing in another may end it."""
@@ -186,6 +190,16 @@ class CheckedWatcher:
 
     def _violation(self, what: str) -> InvariantError:
         return InvariantError("C7", f"at revision {self._replica.expected.revision}, {self._query} {what}")
+
+
+class CheckedRead(CheckedWatcher):
+    """Checks the answer to a query for changes that is read, and so does not wait."""
+
+    def _new_watcher(self) -> Any:
+        return partial(self._replica.store.read, kv_history.changes(*self._query[1:]))
+
+    def _should_wait(self) -> bool:
+        return False
 
 
 class WakingWatcher(CheckedWatcher):

@@ -15,9 +15,11 @@ from typing import Self
 
 from quorate.actors.arguments import as_bytes
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import Compacted, Unavailable
+from quorate.actors.errors import CommandRefused, Compacted, Unavailable
 from quorate.actors.runtime.loop import run
 from quorate.raft.errors import OutcomeUnknown
+from quorate.raft.machines import kv_history
+from quorate.raft.machines.kv import COMPACTED
 from quorate.raft.machines.kv_ranges import MAX_LIMIT
 
 from .protocols import Store
@@ -36,6 +38,9 @@ MAX_OPEN_ATTEMPTS = 5
 
 Budget = Callable[[], float]
 """Returns the timeout of the next request, in seconds."""
+
+Changes = tuple[int, list[tuple[int, bytes, bytes | None]]]
+"""The revision to go on from, and the revision, key and value of each change before it."""
 
 
 class Listing:
@@ -58,7 +63,7 @@ class Listing:
         self._on_item = on_item
         self._pager = Pager(calls, prefix, page_size=page_size)
         self._page: Page | None = None  # read, but not merged yet
-        self._changes: AsyncWatch | None = None
+        self._all_changes: AsyncWatch | None = None
         self._closed = False
 
     async def complete(self, budget: Budget) -> None:
@@ -76,7 +81,7 @@ class Listing:
                 await self._calls.txn().commit(budget())
                 self._page, self._pager = None, Pager(self._calls, self._prefix, page_size=self._page_size)
             elif 0 < self.revision < self._page.revision:
-                await self._replay_change(budget())
+                await self._replay_changes(self._page.revision, budget())
             else:
                 self._merge(self._page)
         self.close()
@@ -84,22 +89,40 @@ class Listing:
     def close(self) -> None:
         """Stop reading."""
         self._closed = True
-        if self._changes is not None:
-            self._changes.close()
+        if self._all_changes is not None:
+            self._all_changes.close()
 
-    async def _replay_change(self, timeout: float) -> None:
-        if self._changes is None:
-            # Watch all keys: a watch of the prefix would stay silent, rather than confirm that nothing has changed.
-            self._changes = await self._calls.watch(prefix=b"", from_revision=self.revision + 1, timeout=timeout)
-            return
-        event = await self._changes.next(timeout)
+    async def _replay_changes(self, last_revision: int, timeout: float) -> None:
+        next_revision, changes = await self._read_changes(timeout)
+        self.revision = min(next_revision - 1, last_revision)
+        for revision, key, value in changes:
+            if revision > self.revision:
+                break
+            if value is None:
+                self.keys.pop(key, None)
+            else:
+                self.keys[key] = revision, value
+
+    async def _read_changes(self, timeout: float) -> Changes:
+        """Read some changes after `revision`. A watch of the prefix would not confirm that there are none."""
+        first = self.revision + 1
+        if self._all_changes is None:
+            try:
+                result = await self._calls._query(kv_history.changes(self._prefix, True, first), timeout)
+            except CommandRefused:  # by a member of the last release, during an upgrade
+                self._all_changes = await self._calls.watch(prefix=b"", from_revision=first, timeout=timeout)
+                return first, []
+            if result.outcome == COMPACTED:
+                raise Compacted(first, result.value)
+            changes: Changes = result.value
+            if changes[0] == first:  # the pages were another cluster's
+                raise Compacted(first, first)
+            return changes
+        event = await self._all_changes.next(timeout)
         if event is None:
             raise Unavailable("no member sent the changes made while the mirror was listing its keys", timeout, {})
-        self.revision = event.revision
-        if event.value is None:
-            self.keys.pop(event.key, None)
-        elif event.key.startswith(self._prefix):
-            self.keys[event.key] = event.revision, event.value
+        is_mirrored = event.key.startswith(self._prefix)
+        return event.revision + 1, [(event.revision, event.key, event.value)] if is_mirrored else []
 
     def _merge(self, page: Page) -> None:
         for item in page.items:
