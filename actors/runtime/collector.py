@@ -21,6 +21,7 @@ from typing import Any
 import gevent
 
 from .forks import on_fork
+from .slices import PAUSE_S
 
 POLL_S = 0.2
 IDLE_POLL_S = 1.0  # while the states are small and the loop has little to do
@@ -123,6 +124,7 @@ class Collector:
         self._references = max(references, self._references)  # a worker has no state while it replaces its copy
         if references >= LARGE_REFERENCES:
             self._blocks_per_reference = min(blocks / references, self._blocks_per_reference)
+            gevent.sleep(PAUSE_S)  # a collection follows
 
     def _is_thaw_due(self, blocks: int) -> bool:
         now_s = time.monotonic()

@@ -17,6 +17,7 @@ from itertools import islice
 from greenlet import getcurrent, greenlet
 
 SLICE_S = 0.006  # above the GIL's switch interval, or a thread that waits would never get to demand it
+PAUSE_S = 1e-6  # not 0, or the loop would resume the work up to 50 times before polling timers and sockets
 RUN_ITEMS = 2000  # take about a millisecond
 
 

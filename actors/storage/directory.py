@@ -26,6 +26,7 @@ from pykka import ActorRef
 
 from quorate.actors.log import logger
 from quorate.actors.runtime.native_threads import NativeEvent
+from quorate.actors.runtime.slices import PAUSE_S, SLICE_S
 from quorate.raft.driver.actor import StorageBroke
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.membership import MAX_INCARNATION, Configuration
@@ -308,8 +309,15 @@ class DirectoryStorage:
 
     def _save(self, steps: Iterable[Operations]) -> None:
         try:
+            resumed_s = time.perf_counter()
             for operations in steps:
-                self._wait_for(operations)
+                if operations:
+                    self._wait_for(operations)
+                elif time.perf_counter() - resumed_s > SLICE_S:  # the content comes slowly
+                    gevent.sleep(PAUSE_S)
+                else:
+                    continue
+                resumed_s = time.perf_counter()
         except Exception as error:
             self._break(f"a snapshot could not be saved: {problem_of(error)}")
 

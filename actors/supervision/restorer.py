@@ -20,8 +20,6 @@ from .state_lock import StateLock
 
 SMALL_BYTES = 128 * 1024
 """A snapshot up to this size is restored synchronously, which fits within the time limit of a batch."""
-PAUSE_S = 1e-6
-"""Must not be 0, or the loop would resume the restore up to 50 times before polling timers and sockets."""
 
 
 class GeventRestorer:
@@ -50,11 +48,11 @@ class GeventRestorer:
     def _restore(self, machine: Any, chunks: Iterable[bytes], size_bytes: int) -> None:
         try:
             while not self._lock.begin_change():
-                gevent.sleep(PAUSE_S)
+                gevent.sleep(slices.PAUSE_S)
             steps = slices.steps(partial(self._restore_and_unlock, machine, _pausing(chunks)))
             with COLLECTOR.restoring(size_bytes), closing(steps):
                 for _ in steps:
-                    gevent.sleep(PAUSE_S)
+                    gevent.sleep(slices.PAUSE_S)
                     if self._is_closed:
                         return
         except gevent.GreenletExit:

@@ -139,7 +139,8 @@ class Leases:
         self.by_id: dict[int, Lease] = {}
         self._by_end = SortedSet()  # the expiry and the id of each lease
         self._pages: dict[int, int] = {}  # the number of leases in each page that has any
-        self._kept: dict[object, dict[int, Lease]] = {}  # the old leases that each open snapshot may still need
+        # For each open snapshot, the pages that it has yet to read, with their leases that have changed since it began.
+        self._kept: dict[object, dict[int, dict[int, Lease]]] = {}
 
     def __getstate__(self) -> "dict[str, object]":
         return dict(self.__dict__, _kept={})  # a copy has no open snapshots
@@ -265,19 +266,21 @@ class Leases:
     def _read(self) -> "Iterator[Rows]":
         by_id, last, pages = self.by_id, self.last, sorted(self._pages)
         reader = object()
-        kept = self._kept[reader] = {}
+        unread = self._kept[reader] = {page: {} for page in pages}
         try:
             yield []
             for page in pages:
+                kept = unread.pop(page)
                 ids = range(page * _PAGE, min((page + 1) * _PAGE, last + 1))
-                yield [(id, kept.pop(id, None) or by_id[id]) for id in ids if id in kept or id in by_id]
+                yield [(id, kept.get(id) or by_id[id]) for id in ids if id in kept or id in by_id]
         finally:
             del self._kept[reader]
 
     def _keep(self, id: int, lease: Lease) -> None:
         """Copy on write: save a lease that has been replaced or removed, for the snapshots that are being read."""
-        for kept in self._kept.values():
-            kept.setdefault(id, lease)
+        for unread in self._kept.values():
+            if id // _PAGE in unread:
+                unread[id // _PAGE].setdefault(id, lease)
 
     def page(
         self, first: int, last: int, first_key: bytes, now_ms: int

@@ -48,6 +48,7 @@ MARK_3 = b"\x00\x00\x03"
 MARK_4 = b"\x00\x00\x04"
 _NO_LEASE = bytes(8)
 _NO_LEAD = -(1 << 63)
+_BLOCKS_PER_PAUSE = 16
 
 
 def encode(
@@ -118,12 +119,17 @@ def _change_pieces(first: int, changes: "list[tuple[bytes, bytes | None]]") -> "
 
 
 def _item_pieces(blocks: "Iterable[Iterable[Stored]]") -> "Iterator[bytes]":
-    """Encode the items. A stored value already ends with its revision, so it is written as it is."""
+    """Encode the items. A stored value already ends with its revision, so it is written as it is.
+
+    The blocks of deleted keys are empty, but take time. Empty pieces then let the caller pause.
+    """
     piece_bytes = kv_commands.PIECE_BYTES
     parts: list[bytes] = []
     size = key_bytes = held_bytes = 0
     key_length = value_length = b""
-    for block in blocks:
+    for number, block in enumerate(blocks, 1):
+        if number % _BLOCKS_PER_PAUSE == 0:
+            yield b""
         for key, held, lease in block:
             if held.endswith(UNCOUNTED):
                 held = held[:-8] + FIRST_SUFFIX

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     Stored = tuple[bytes, bytes, int | None]
 
 
+_SHARDS = 16
+
 UNCOUNTED = bytes(8)
 """The suffix of a value that was stored before the store started counting revisions."""
 FIRST_SUFFIX = FIRST_REVISION.to_bytes(8, "big")
@@ -46,15 +48,15 @@ class View:
         self._values = values
         self._leases = leases
         self._views = views
-        self._kept: dict[bytes, bytes | None] = {}
-        self._kept_leases: dict[bytes, int | None] = {}
+        # The old value and lease of each changed key, in shards: a dict of a million takes too long to resize.
+        self._kept: list[dict[bytes, tuple[bytes | None, int | None]]] = [{} for _ in range(_SHARDS)]
         self._last_read = b""
 
     def keep(self, key: bytes) -> None:
         """Save a key's current state, which is about to change."""
-        if key > self._last_read and key not in self._kept:
-            self._kept[key] = self._values.get(key)
-            self._kept_leases[key] = self._leases.get(key)
+        kept = self._kept[hash(key) % _SHARDS]
+        if key > self._last_read and key not in kept:
+            kept[key] = self._values.get(key), self._leases.get(key)
 
     def pairs(self) -> "Iterator[tuple[bytes, bytes]]":
         """Return all keys and values, sorted by key. Call either this or `items` once, before the store changes."""
@@ -80,9 +82,11 @@ class View:
             for keys in order:
                 found: list[Any] = list(map(values.get, keys))
                 leases = list(map(self._leases.get, keys))
-                if kept:
-                    found = list(map(kept.pop, keys, found))
-                    leases = list(map(self._kept_leases.pop, keys, leases))
+                if any(kept):
+                    for at, key in enumerate(keys):
+                        shard = kept[hash(key) % _SHARDS]
+                        if key in shard:
+                            found[at], leases[at] = shard.pop(key)
                 if keys:
                     self._last_read = keys[-1]
                 yield keys, found, leases
@@ -90,7 +94,10 @@ class View:
             self._views.remove(self)
 
     def _existing(self, keys: "list[bytes]") -> "list[bytes]":
-        kept, values = self._kept, self._values
-        if not kept:
-            return [key for key in keys if key in values]
-        return [key for key in keys if (kept[key] is not None if key in kept else key in values)]
+        if not any(self._kept):
+            return [key for key in keys if key in self._values]
+        return [key for key in keys if self._has(key)]
+
+    def _has(self, key: bytes) -> bool:
+        old = self._kept[hash(key) % _SHARDS].get(key)
+        return key in self._values if old is None else old[0] is not None

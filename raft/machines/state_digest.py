@@ -146,6 +146,8 @@ class StateDigest:
                 self._checksum = binascii.crc32(chunk, self._checksum)
                 self._size_bytes += len(chunk)
                 self.size_factor = self._size_bytes // EVERY_BYTES or 1
+                if not chunk:  # it may have taken a while, see `kv_snapshot`
+                    until -= PIECE_BYTES // 2
                 if self._size_bytes >= until:
                     self._continue_with(chunks)
                     return False

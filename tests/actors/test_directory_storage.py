@@ -2,6 +2,7 @@
 
 import errno
 import os
+import time
 
 import gevent
 import pytest
@@ -224,6 +225,25 @@ def test_failed_snapshot_write_leaves_storage_unchanged(storage):
     until(lambda: len(mailbox.received) == 5)
     storage.release()
     assert storage.load().snapshot == later
+
+
+@pytest.mark.contract("N11")
+def test_loop_runs_while_a_snapshot_yields_nothing_to_write(storage):
+    def content():
+        other_work = gevent.spawn(lambda: None)
+        for _ in range(100):
+            if other_work.dead:
+                yield b"the loop has run"
+                return
+            time.sleep(0.001)
+            yield b""
+
+    storage, mailbox = storage
+    storage.write(append(1, 1, count=9))
+    storage.save_snapshot(NINE, content())
+    until(lambda: len(mailbox.received) == 2)
+
+    assert b"".join(storage.read_snapshot(NINE)) == b"the loop has run"
 
 
 @pytest.mark.contract("N10")

@@ -14,10 +14,11 @@ from quorate.actors.runtime import slices
 from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines import kv_leases, kv_queue_commands, kv_ranges, kv_snapshot, kv_sorted, kv_transactions
 from quorate.raft.machines.kv import KeyValue
-from quorate.raft.machines.kv_commands import PUT_WITH_TTL, put
+from quorate.raft.machines.kv_commands import PUT_WITH_TTL, delete, put
 from quorate.raft.machines.kv_deadlines import TimedLeases
 from quorate.raft.machines.session_commands import PLAIN, STORE, stamp
 from quorate.raft.machines.session_table import SessionLimits
+from quorate.raft.machines.state_digest import StateDigest
 from tests.support.work import Work
 
 pytestmark = pytest.mark.contract("N11")
@@ -101,6 +102,23 @@ def test_removal_of_neighbouring_keys_leaves_a_range_query_little_to_skip(monkey
         del values[b"%06d" % number]
         order.remove(b"%06d" % number)
         assert len(order._runs) < 12
+
+
+def test_digest_pauses_among_deleted_keys(monkeypatch):
+    monkeypatch.setattr(kv_ranges, "_BLOCK", 8)
+    monkeypatch.setattr(kv_ranges, "_DEAD", 10**9)
+    store = KeyValue()
+    store.__quorate_level__(7)
+    for number in range(2000):
+        store.apply(put(b"%d" % number, b""))
+    list(store.snapshot())
+    for number in range(2000):
+        store.apply(delete(b"%d" % number))
+    store.skip_numbers(1)  # drops the history
+    digest = StateDigest(store.snapshot)
+    digest.begin(1)
+
+    assert sum(1 for _ in iter(digest.advance, True)) > 5
 
 
 def test_restore_attaches_keys_to_their_leases_in_another_step_than_it_adds_them():

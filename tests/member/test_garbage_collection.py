@@ -110,9 +110,8 @@ later = Cycle()
 assert scanned(Cycle) == 1
 
 from quorate.actors.runtime import slices
-from quorate.actors.supervision import restorer
 slices.SLICE_S = 0.0
-restorer.PAUSE_S = collector.POLL_S  # so that the restore outlasts a poll on any machine
+slices.PAUSE_S = collector.POLL_S  # so that the restore outlasts a poll on any machine
 with Member(Shop, **SETTINGS) as member:
     member.calls.fill(0, timeout=30)
 assert scanned(Cycle) == 0

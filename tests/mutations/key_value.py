@@ -69,15 +69,13 @@ KEY_VALUE = (
         "number + 1, block[_BLOCK + 1 :])",
         BURSTS,
     ),
-    _in_store("snapshot sees a later renewal", "kv_leases", "kept.setdefault(id, lease)", "kept[id] = lease", LARGE),
+    _in_store("snapshot sees a later renewal", "kv_leases", ".setdefault(id, lease)", "[id] = lease", LARGE),
     _in_store("snapshot omits the leases of keys", "kv", "self._leases.of, self._views)", "{}, self._views)"),
-    _in_store(
-        "snapshot sees later leases", "kv_view", "list(map(self._kept_leases.pop, keys, leases))", "leases", BURSTS
-    ),
+    _in_store("snapshot sees later leases", "kv_view", "found[at], leases[at] = shard", "found[at], _ = shard", BURSTS),
     _in_store(
         "snapshot sees the second change of a key",
         "kv_view",
-        "if key > self._last_read and key not in self._kept:",
+        "if key > self._last_read and key not in kept:",
         "if key > self._last_read:",
     ),
     _in_store(
