@@ -453,7 +453,8 @@ class CheckedStore:
         # An embedded member looks for schedules with a range query of its own.
         meaning = self._oracle.meanings.get(query) or ("range", *kv_ranges.decode(query))
         if meaning[0] == "changes":
-            return cast(Result, CheckedRead(self, meaning)())
+            is_checked = not self._misses_uncounted(query)
+            return cast(Result, CheckedRead(self, meaning)()) if is_checked else self.store.read(query)
         result = self.store.read(query)
         check_answer(meaning, result, self.expected.read(meaning, self.now_ms))
         return result
@@ -463,15 +464,15 @@ class CheckedStore:
         meaning = self._oracle.meanings[query]
         if meaning[0] == "queue-wait":
             return QueueWatcher(self, meaning[1], self.store.watcher(query))
-        if (
-            self._level
-            and self._has_uncounted
-            and meaning[3] <= 1
-            and is_refused(self.expected, self.store.watcher(query))
-        ):
+        if self._misses_uncounted(query):
             return self.store.watcher(query)
         # Some watchers hide that they can wake the node, so that it polls them as it does those of users' machines.
         return (WakingWatcher if self._oracle.rng.happens(0.8) else CheckedWatcher)(self, meaning)
+
+    def _misses_uncounted(self, query: bytes) -> bool:
+        """Whether a query for changes is refused, because some that it asks for have no revision."""
+        may_miss = self._level and self._has_uncounted and self._oracle.meanings[query][3] <= 1
+        return bool(may_miss) and is_refused(self.expected, self.store.watcher(query))
 
     def snapshot(self) -> Iterator[bytes]:
         """Return a snapshot that is checked once it has been read to the end.

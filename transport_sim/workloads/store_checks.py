@@ -113,7 +113,7 @@ class CheckedWatcher:
                 raise self._violation(f"keeps waiting, and misses {pending}")
         elif result.outcome == DONE:
             stop, found = result.value
-            if not start < stop <= max(state.revision, 1) + 1:
+            if not self._may_stop_at(stop, start):
                 raise self._violation(f"returns {stop} as the next revision, which is out of range")
             expected = [change for change in self._changes(pending) if change[0] < stop]
             if found != expected:
@@ -132,6 +132,9 @@ class CheckedWatcher:
                 raise self._violation("gets previous values from before they were recorded")
         elif not any(self._may_refuse(result, part, pending) for part in self._parts()):
             raise self._violation(f"gets {result} instead of the changes it is watching for")
+
+    def _may_stop_at(self, stop: int, start: int) -> bool:
+        return start < stop <= max(self._replica.expected.revision, 1) + 1
 
     def _should_wait(self) -> bool:
         return all(self._is_known_quiet(part, 1) for part in self._parts())
@@ -197,6 +200,9 @@ class CheckedRead(CheckedWatcher):
 
     def _new_watcher(self) -> Any:
         return partial(self._replica.store.read, kv_history.changes(*self._query[1:]))
+
+    def _may_stop_at(self, stop: int, start: int) -> bool:
+        return super()._may_stop_at(stop, start) or stop == start > self._replica.expected.revision
 
     def _should_wait(self) -> bool:
         return False
