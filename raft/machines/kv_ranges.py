@@ -20,6 +20,7 @@ _STRIDE = 197  # coprime to the size of a block
 _STEPS = 16  # merge steps per range query while many changes are pending
 _DEAD = 48  # one extra merge step per this many keys removed, or skipped by a query
 _STEP_KEYS = 8  # a step costs as much as merging this many keys, and one more for each run
+_FREED = 4  # blocks per step
 _SHARE = 32  # re-sort all keys if more than 1 in 32 has changed; that is fast for a mostly sorted list
 
 
@@ -183,8 +184,8 @@ class Order:
                 for run in self._runs:
                     self._changed.update(dict.fromkeys(run))
                 self._runs = []
-        while blocks:  # freeing them all at once would touch every key
-            blocks.pop()
+        while len(blocks) > _FREED:  # freeing them all at once would touch every key
+            del blocks[-_FREED:]
             yield []
 
     def _end_run(self) -> None:
