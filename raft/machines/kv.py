@@ -188,10 +188,11 @@ class KeyValue:
             self._history.set_evictable_apart()
             if self._evictable is not None:
                 self._evictable.tell_kinds_apart()
+        self._history.transaction = 0
         while self._leases.must_catch_up(latest_ms):
-            KeyValue.pass_time(self, self._now_ms)
+            self._expire()
         self._leases.set_time(term, earliest_ms, latest_ms)
-        KeyValue.pass_time(self, self._now_ms)
+        self._expire()
 
     def __quorate_awaits_time__(self, term: int, query: "bytes | None" = None) -> bool:
         """Whether keys may have expired before this term began: any, or those that bear on the answer to a query."""
@@ -375,9 +376,12 @@ class KeyValue:
         # Snapshots do not record an open transaction, and a subclass's own commands may not go through `apply`.
         self._history.transaction = 0
         if self._leases.by_id or self._leases.overdue_ms:
-            is_paced = self._entry_level >= kv_leases.PACED_LEVEL
-            for key in self._leases.expire(now_ms, is_paced):
-                self._delete(key)
+            self._expire()
+
+    def _expire(self) -> None:
+        is_paced = self._entry_level >= kv_leases.PACED_LEVEL
+        for key in self._leases.expire(self._now_ms, is_paced):
+            self._delete(key)
 
     def _end_overdue(self, keys: "Iterable[bytes]", ids: "Iterable[int]" = ()) -> None:
         """Before a command sees these keys and leases, remove those that have expired."""

@@ -188,7 +188,12 @@ def _decode_head(reader: Reader) -> "tuple[int | None, Eviction, Leases, History
 def _decode_records(reader: Reader) -> "Records":
     used_bytes = _number(reader)
     uses = {_key(reader): _number(reader) for _ in range(_number(reader))}
-    counters = {_key(reader, 0): (_number(reader), _number(reader)) for _ in range(_number(reader))}
+    counters: dict[bytes, tuple[int, int]] = {}
+    for _ in range(_number(reader)):
+        name = _key(reader, 0)
+        if name in counters:
+            raise MalformedCommand("a group occurs twice")
+        counters[name] = _number(reader), _number(reader)
     return used_bytes, uses, counters
 
 

@@ -42,7 +42,9 @@ KEY_VALUE = (
         "\n            if key in self._leases.of:\n                self._leases.detach",
         "\n            if False:\n                self._leases.detach",
     ),
-    _in_store("leases of one moment expire at once", "kv", "expire(now_ms, is_paced)", "expire(now_ms)", LARGE),
+    _in_store(
+        "leases of one moment expire at once", "kv", "expire(self._now_ms, is_paced)", "expire(self._now_ms)", LARGE
+    ),
     _in_store("side store misses a level", "sessions", "self._timed_store.__quorate_level__(level)", "pass", LARGE),
     _in_store(
         "lease expires a millisecond early", "kv_leases", "if until_ms >= now_ms or", "if until_ms > now_ms or", BURSTS
@@ -50,8 +52,8 @@ KEY_VALUE = (
     _in_store(
         "expired lease leaves a key behind",
         "kv",
-        "in self._leases.expire(now_ms, is_paced):",
-        "in self._leases.expire(now_ms, is_paced)[1:]:",
+        "in self._leases.expire(self._now_ms, is_paced):",
+        "in self._leases.expire(self._now_ms, is_paced)[1:]:",
         BURSTS,
     ),
     in_core(

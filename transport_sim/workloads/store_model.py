@@ -151,7 +151,8 @@ class State:
         return self._sweep(*_named_in(command))._apply_if_fits(command, now_ms, is_level_7)
 
     def _apply_if_fits(self, command: Command, now_ms: int, is_level_7: bool) -> tuple[State, Answer]:
-        before = replace(self, evicts=True) if is_level_7 and not self.evicts else self
+        may_begin_to_evict = is_level_7 and not self.evicts and command[0] != "use"
+        before = replace(self, evicts=True) if may_begin_to_evict else self
         state, answer = before._apply(command, now_ms)
         state = state._without_vacated()
         growth = state.used_bytes - before.used_bytes if self.quota else 0
