@@ -67,7 +67,8 @@ class Failures:
                 But a `NoEffect` invites a repeat of the whole block, so it is replaced if that would be unsafe.
         """
         with self._lock:
-            tallies, self._unseen = self._unseen, {}
+            tallies = self._unseen
+            self._unseen = {}
             unseen = [tally for tally in tallies.values() if tally.count]
             counts = ", ".join(f"{tally.count} with {type(tally.latest).__name__}" for tally in unseen)
         if leaving is None and not unseen:

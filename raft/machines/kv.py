@@ -722,7 +722,8 @@ class KeyValue:
         if not self.revision:
             return encode_pairs(view.pairs())
         quota_bytes = self._quota_bytes if self._level >= COUNTING_LEVEL else None
-        evictable, eviction = self._evictable, None
+        evictable = self._evictable
+        eviction = None
         if evictable is not None:
             eviction = evictable.budget_bytes, evictable.evictions, self._leases.clock and evictable.records()
         return kv_snapshot.encode(self._leases, self._history, len(self._values), view.items(), quota_bytes, eviction)

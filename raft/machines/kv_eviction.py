@@ -199,7 +199,8 @@ class EvictableKeys:
 
     def use(self, key: bytes) -> None:
         """Make a session that `wants_use` the last to be evicted."""
-        group, held = self._groups[_group_of(key)], self._values[key]
+        group = self._groups[_group_of(key)]
+        held = self._values[key]
         self._remove(group, key, held)
         self._record_use(key, held)
         self._add(group, key, held)
@@ -223,7 +224,8 @@ class EvictableKeys:
         growth_bytes = 0
         most_bytes = space_bytes
         for key in writes:
-            value, held = writes[key], self._values.get(key)
+            value = writes[key]
+            held = self._values.get(key)
             growth_bytes += (0 if value is None else _OVERHEAD_BYTES + len(key) + len(value)) - _charge(key, held)
             if held is not None:
                 most_bytes = 2 * space_bytes

@@ -179,7 +179,8 @@ class History:
             transaction = self.transaction = self.transaction or revision
             evictable = self.evictable
             if evictable is not None and EVICTABLE_ROOT <= key < _AFTER_EVICTABLE:
-                evictable.next, evictable.transaction = revision, transaction
+                evictable.next = revision
+                evictable.transaction = transaction
                 evictable.add(key, value, previous)
                 return
             self._previous.append(previous)

@@ -65,24 +65,35 @@ def decode(reader: "Reader", first: int, changes: "list[Change]", has_gaps: bool
     """
     checkpoint, first_previous, count = struct.unpack(">QQI", reader.take(20))
     if has_gaps:
-        numbers = list(struct.unpack(f">{1 + 2 * len(changes)}Q", reader.take(8 + 16 * len(changes))))
-        next, revisions, transactions = numbers[0], numbers[1 : 1 + len(changes)], numbers[1 + len(changes) :]
+        (next,) = _numbers(reader, 1)
+        revisions = _numbers(reader, len(changes))
+        transactions = _numbers(reader, len(changes))
     else:
         next = first + len(changes)
-        revisions, transactions = list(range(first, next)), []
+        revisions = list(range(first, next))
+        transactions = _transactions_in(reader.take(len(changes)), first)
     are_sorted = all(earlier < later for earlier, later in zip([first - 1] + revisions, revisions + [next]))
     are_within = first <= checkpoint <= next and first <= first_previous <= next
     if not (are_sorted and are_within and count <= kv_history.MAX_SUMMARIES):
         raise MalformedCommand("the details of the history do not match its changes")
-    transaction = 0
-    for revision, mark in enumerate(b"" if has_gaps else reader.take(len(changes)), first):
-        if mark != _CONTINUES:
-            transaction = revision if mark == _BEGINS else 0
-        transactions.append(transaction)
     previous = [_previous(reader) for revision in revisions if revision >= first_previous]
     summaries = [_summary(reader) for _ in range(count)]
     bounds = first, next, first_previous, checkpoint
     return History.restored(bounds, revisions, changes, transactions, previous, summaries)
+
+
+def _numbers(reader: "Reader", count: int) -> "list[int]":
+    return list(struct.unpack(f">{count}Q", reader.take(8 * count)))
+
+
+def _transactions_in(marks: bytes, first: int) -> "list[int]":
+    transactions = []
+    transaction = 0
+    for revision, mark in enumerate(marks, first):
+        if mark != _CONTINUES:
+            transaction = revision if mark == _BEGINS else 0
+        transactions.append(transaction)
+    return transactions
 
 
 def _previous(reader: "Reader") -> "bytes | None":

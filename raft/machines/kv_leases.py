@@ -264,7 +264,8 @@ class Leases:
         return pages
 
     def _read(self) -> "Iterator[Rows]":
-        by_id, last, pages = self.by_id, self.last, sorted(self._pages)
+        last = self.last
+        pages = sorted(self._pages)
         reader = object()
         unread = self._kept[reader] = {page: {} for page in pages}
         try:
@@ -272,7 +273,7 @@ class Leases:
             for page in pages:
                 kept = unread.pop(page)
                 ids = range(page * _PAGE, min((page + 1) * _PAGE, last + 1))
-                yield [(id, kept.get(id) or by_id[id]) for id in ids if id in kept or id in by_id]
+                yield [(id, kept.get(id) or self.by_id[id]) for id in ids if id in kept or id in self.by_id]
         finally:
             del self._kept[reader]
 

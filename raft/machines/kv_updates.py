@@ -1,8 +1,8 @@
 """Commands whose effect depends on what the key holds: an increment, a change of the TTL alone, a hit and a use.
 
 Each is `UPDATE_PREFIX`, a 1-byte kind, the key, and an 8-byte TTL in milliseconds, 0 for none. An increment goes on
-with a byte of flags, and the amount and the maximum as signed 8-byte numbers, and a hit with its amount
-and its limit. Hits and uses need a store that has had a `TIME` entry.
+with a byte of flags, and the amount and the maximum as signed 8-byte numbers, and a hit with its amount and its limit.
+Hits and uses need a store that has had a `TIME` entry.
 
 Each resolves to at most one put, so watches, the quota and eviction treat it like any other write.
 """
