@@ -136,8 +136,9 @@ PROGRAMS = {
     "pip": 'case "$*" in "install ." | "install . fastapi uvicorn" | "install mpremote" | "uninstall --yes quorate") ;;'
     ' "install .[gateway]" | "install . fastapi uvicorn httpx pytest") ;; *) exit 1 ;; esac',
     "npm": 'case "$*" in "install openapi-fetch typescript") ln -s "$PYTHONPATH/.gateway/node_modules" . ;;'
+    ' "install openapi-fetch openapi-typescript typescript@5") ln -s "$PYTHONPATH/.gateway/node_modules" . ;;'  # 0.4.0
     ' "install --prefix generator openapi-typescript") ln -s "$PYTHONPATH/.gateway/generator" . ;; *) exit 1 ;; esac',
-    "npx": 'exec "node_modules/.bin/$@"',
+    "npx": 'PATH="node_modules/.bin:$PYTHONPATH/.gateway/generator/node_modules/.bin:$PATH" exec "$@"',
     "curl": 'exec {curl} --no-progress-meter "$@"',  # as in a terminal
     "uvicorn": 'exec "{python}" -m uvicorn "$@"',
     "gunicorn": 'exec "{python}" -m gunicorn --no-control-socket "$@"',  # all servers of a user would share its path

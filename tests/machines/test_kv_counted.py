@@ -719,8 +719,9 @@ def test_out_of_bounds_ttl_is_not_encoded(ttl):
 
 def test_queries_are_read_only_and_reject_commands():
     store = KeyValue()
-    for query in (BEGIN, kv_leases.grant(100), put(b"k", b"v"), kv_history.changes(b"k", False, 1)):
+    for query in (BEGIN, kv_leases.grant(100), put(b"k", b"v")):
         assert store.read(query).outcome == INVALID
+    assert store.read(kv_history.changes(b"k", False, 1)).value == (2, [])
     for command in (kv_ranges.between(b"", None, 1), kv_history.changes(b"k", False, 1)):
         assert store.apply(command).outcome == INVALID
     told = store.watcher(get(b"k"))()

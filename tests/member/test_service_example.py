@@ -10,6 +10,7 @@ import pytest
 from quorate import LocalCluster
 from tests.support.daemons import CHECKOUT, free_ports, quorate
 from tests.support.waiting import until
+from tests.support.web import check_failure
 
 SOURCE = (CHECKOUT / "examples/web/service.py").read_text(encoding="utf-8")
 
@@ -93,6 +94,6 @@ def test_three_replicas_share_their_flags_and_need_a_majority_only_to_write(repl
 
     second.kill()
     status, body = third.ask("PUT", "/flags/late")
-    assert (status, json.loads(body)["effect"]) in [(503, "none"), (424, "unknown")]  # it may not have noticed yet
+    check_failure(SOURCE, status, json.loads(body))
     assert third.ask("GET", "/flags") == (200, ["beta", "dark"])
     assert [replica.log.name for replica in replicas if "Traceback" in replica.log.read_text(encoding="utf-8")] == []
