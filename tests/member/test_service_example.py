@@ -94,6 +94,6 @@ def test_three_replicas_share_their_flags_and_need_a_majority_only_to_write(repl
 
     second.kill()
     status, body = third.ask("PUT", "/flags/late")
-    check_failure(SOURCE, status, json.loads(body))
+    check_failure(status, json.loads(body))
     assert third.ask("GET", "/flags") == (200, ["beta", "dark"])
     assert [replica.log.name for replica in replicas if "Traceback" in replica.log.read_text(encoding="utf-8")] == []

@@ -49,13 +49,13 @@ class Server:
             return self.http.get("/livez").status_code == 200
         return False
 
-    def assert_reports_a_failed_disk(self, example, method, path):
+    def assert_reports_a_failed_disk(self, method, path):
         for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
             with suppress(ProcessLookupError):
                 if os.getpgid(pid) == self._group:
                     resource.prlimit(pid, resource.RLIMIT_FSIZE, (0, 0))
         response = self.http.request(method, path)
-        check_failure((CHECKOUT / "examples/web" / example).read_text("utf-8"), response.status_code, response.json())
+        check_failure(response.status_code, response.json())
         until(lambda: self.http.get("/livez").status_code == 503, "for the liveness check to fail", pause_s=0.1)
 
 

@@ -1,9 +1,12 @@
 """A cluster whose log has left a value that cannot be saved names the field, and a remedy that works."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from quorate import CommandFailed
 from quorate.raft.features import FEATURE_LEVEL
+from quorate.typed.safety.notebook import Notebook
 from tests.support.daemons import FAST, Daemon, free_ports, ready
 from tests.support.waiting import until
 from tests.upgrade.releases import PREVIOUS, PREVIOUS_LEVEL, TODAYS, released
@@ -36,6 +39,10 @@ NAMES_IT = "the field total of Shop holds a value that cannot be saved; before y
 
 def corrected(source):
     return source.replace("7 / 8", "7 // 8")
+
+
+def recorded_outcomes(daemon):
+    return Notebook(SimpleNamespace(read=(daemon.data / "results").read_bytes, replace=lambda _: None)).found
 
 
 class Shops:
@@ -85,9 +92,8 @@ def test_corrected_release_is_refused_with_a_remedy_that_works(count, is_upgrade
     first = ready(*[shops.start(daemon, FAULTY, *origin) for daemon in shops.all])
     with shops.client(FAULTY) as shop:
         assert [shop.pay(100), shop.pay(100)] == [88, 175]
-    # The upgrade is other code, so only a member that has applied the payments before it has a record of them.
-    last_index = max(daemon.status["applied_index"] for daemon in shops.all)
-    until(lambda: all(daemon.status["applied_index"] >= last_index for daemon in shops.all))
+    # The upgrade is other code, so it makes no records of the payments. A follower of 0.4.0 may stop without its own.
+    until(lambda: all(len(recorded_outcomes(daemon)) >= 2 for daemon in shops.all), "have all recorded the payments")
 
     shops.deploy(FAULTY)
     status = "status", "--json", "--cluster", "--endpoints", first.client_address  # any of them may lead
