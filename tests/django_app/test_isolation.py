@@ -147,9 +147,15 @@ def test_development_keeps_its_state(project, command):
     assert "sold 2" in project.shell(SELL)
 
 
-@pytest.mark.parametrize("guest", ["1", pytest.param("0", marks=pytest.mark.extended)])
-def test_script_that_has_used_the_real_state_leaves_it_for_its_tests(project, guest):
+@pytest.mark.parametrize(
+    "variables",
+    [
+        pytest.param({"QUORATE_GUEST": "1"}, id="command"),
+        pytest.param({"QUORATE_GUEST": "0", "QUORATE_DEV": "1"}, id="server", marks=pytest.mark.extended),
+    ],
+)
+def test_script_that_has_used_the_real_state_leaves_it_for_its_tests(project, variables):
     project.append("shop/admin.py", "from quorate.django import member; member.get('flag')")
 
-    assert "Ran 9 tests" in project.python("runner.py", QUORATE_GUEST=guest)
+    assert "Ran 9 tests" in project.python("runner.py", **variables)
     assert "sold 2" in project.shell(SELL)  # the import of `tests.py` came before the first test
