@@ -286,6 +286,8 @@ class SharingActor(RaftActor):
                 lock.end_change(is_complete)
         backlog.spent_s += backlog.seconds() - began_s
         backlog.entries += log.applied_index - applied_index
+        if applied_index < self.timekeeper.logged_index <= log.applied_index:
+            backlog.entries -= 1  # it precedes a burst, and would make the first slow commands look faster
         if backlog.spent_s >= REVIEW_S:
             backlog.review()
 

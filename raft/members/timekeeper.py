@@ -94,12 +94,14 @@ class Timekeeper:
 
     Attributes:
         timed_term: the term whose commands need not wait, because this leader has logged the time; else 0.
+        logged_index: the index of its last `TIME` entry.
         offset_ms: the wall clock minus the node's clock, at the last poll.
         has_had_time: whether this member has caught up since its start, with the time if its store needs that.
     """
 
     def __init__(self, node: "Node", machine, clock, wall) -> None:
         self.timed_term = 0
+        self.logged_index = 0
         self.offset_ms = 0
         self.has_had_time = False
         self.wall = wall
@@ -237,6 +239,7 @@ class Timekeeper:
         if is_news or self.timed_term != self._poll.term:
             self._node.propose(set_time(*bounds), now)
             self.timed_term = self._poll.term
+            self.logged_index = self._node.log.last_index
             self._logged = bounds
 
     def _wall_ms(self) -> int:
