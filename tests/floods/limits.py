@@ -103,7 +103,11 @@ class Limits(Program):
         others = [each for each in limit.hits if each is not hit]
         if limit.strategy != FIXED:
             others = [each for each in others if each.is_admitted is not False]
-        return [each for each in others if not (each.span and self.clocks.had_passed(memory_s, each.span, hit.began))]
+        left = [each for each in others if not (each.span and self.clocks.had_passed(memory_s, each.span, hit.began))]
+        if limit.strategy == MOVING:
+            return left
+        # A hit counts for as long as the one that began its period, even if a sole member's clock was set back between.
+        return [each for each in others if each in left or any(_is_set_back(first, each) for first in left)]
 
     def _recent(self, limit):
         """Return the admitted hits that are certainly less than a period old."""
@@ -132,3 +136,8 @@ class Limits(Program):
             raise InvariantError("J5", f"{limit} refuses a hit from {hit.began.virtual_s:.4f} without a reason")
         self._refusals += 1
         self.seen["hits refused for lack of space"] += 1
+
+
+def _is_set_back(earlier, later):
+    """Whether the wall clock showed a later time at one hit than at the next."""
+    return earlier.began.virtual_s < later.began.virtual_s and earlier.began.wall_s > later.began.wall_s

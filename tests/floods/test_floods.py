@@ -30,3 +30,9 @@ def test_many_seeds_pass():
 @pytest.mark.extended
 def test_seed_repeats_its_run():
     assert simulation(3, Floods).run().check() == simulation(3, Floods).run()
+
+
+@pytest.mark.contract("J5")
+@pytest.mark.extended
+def test_period_outlasts_a_sole_clock_that_is_set_back():
+    simulation(9000393, Floods).run().check()

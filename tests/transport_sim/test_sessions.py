@@ -59,9 +59,15 @@ def test_clients_see_every_reply_kind_and_retry_unknown_outcomes(replies):
         retries += result.session_retries
         installs += simulation.checker.installs
 
-    assert {REGISTERED, APPLIED, AHEAD, ANSWERED, FULL, CROWDED, EXPIRED} <= set(replies)
+    assert {REGISTERED, APPLIED, ANSWERED, FULL, CROWDED, EXPIRED} <= set(replies)
     assert retries > 100
     assert installs > 10
+
+
+@pytest.mark.extended
+@pytest.mark.recorded_seed
+def test_client_runs_ahead_of_its_window_before_the_limits_are_agreed(replies):
+    first_run(lambda seed: Simulation(seed, seconds=10), lambda _: replies[AHEAD], range(1000), "ahead of its window")
 
 
 @pytest.mark.long
