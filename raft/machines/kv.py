@@ -571,7 +571,7 @@ class KeyValue:
 
     def _keep(self, key: bytes) -> None:
         """Copy on write: save a key's old state for the snapshots that are being read."""
-        for view in self._views:
+        for view in tuple(self._views):  # a garbage collection may close one at any moment
             view.keep(key)
 
     def _value_of(self, key: bytes) -> "bytes | None":

@@ -67,15 +67,14 @@ def decode(reader: "Reader", first: int, changes: "list[Change]", has_gaps: bool
     if has_gaps:
         (next,) = _numbers(reader, 1)
         revisions = _numbers(reader, len(changes))
-        transactions = _numbers(reader, len(changes))
     else:
         next = first + len(changes)
         revisions = list(range(first, next))
-        transactions = _transactions_in(reader.take(len(changes)), first)
     are_sorted = all(earlier < later for earlier, later in zip([first - 1] + revisions, revisions + [next]))
     are_within = first <= checkpoint <= next and first <= first_previous <= next
     if not (are_sorted and are_within and count <= kv_history.MAX_SUMMARIES):
         raise MalformedCommand("the details of the history do not match its changes")
+    transactions = _numbers(reader, len(changes)) if has_gaps else _transactions_in(reader.take(len(changes)), first)
     previous = [_previous(reader) for revision in revisions if revision >= first_previous]
     summaries = [_summary(reader) for _ in range(count)]
     bounds = first, next, first_previous, checkpoint

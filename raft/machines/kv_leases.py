@@ -279,7 +279,7 @@ class Leases:
 
     def _keep(self, id: int, lease: Lease) -> None:
         """Copy on write: save a lease that has been replaced or removed, for the snapshots that are being read."""
-        for unread in self._kept.values():
+        for unread in list(self._kept.values()):  # a garbage collection may close a snapshot at any moment
             if id // _PAGE in unread:
                 unread[id // _PAGE].setdefault(id, lease)
 

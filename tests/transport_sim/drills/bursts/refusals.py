@@ -130,10 +130,13 @@ def _inconsistent(data: bytes, state: State) -> Iterator[tuple[str, bytes]]:
     details = data[len(head + leases + changes) : -len(keys)]
     lease = b"\xff" * 24
     lead = bytes(8) if state.clock else b""
-    twice, unknown = [lease + b"\0" + lead] * 2, [lease + b"\3" + lead]
-    for what, rows in ("a lease twice", twice), ("an unknown kind of lease", unknown):
+    for what, newest, rows in (
+        ("a lease twice", lease[:8], [lease + b"\0" + lead] * 2),
+        ("an unknown kind of lease", lease[:8], [lease + b"\3" + lead]),
+        ("a lease after the newest", leases[:8], [lease + b"\0" + lead]),
+    ):
         count = (len(state.leases) + len(rows)).to_bytes(8)
-        yield what, b"".join((head, leases[:8], count, *rows, leases[16:], changes, details, keys))
+        yield what, b"".join((head, newest, count, *rows, leases[16:], changes, details, keys))
     yield "a checkpoint before its changes", head + leases + changes + bytes(8) + details[8:] + keys
     if state.items:
         yield "an unknown lease", data[:-8] + lease[:8]
