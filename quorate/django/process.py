@@ -68,6 +68,7 @@ def leave_real_state(**_: object) -> list[CheckMessage]:
 def _serve(declare_work: Callable[[Member], None]) -> None:
     member = get_member()
     declare_work(member)
+    member._lifecycle.why_no_work = ""
     member.start()
 
 

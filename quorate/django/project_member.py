@@ -22,6 +22,11 @@ if TYPE_CHECKING:
 
 START_TIMEOUT_S = 15.0  # for the host's name to resolve; gunicorn kills a worker that takes 30 s to boot
 
+_NOT_DECLARED = (
+    "its server has not started the project's tasks and schedules; a custom worker class of gunicorn must call "
+    "super().init_process()"
+)
+
 
 class ProjectMember(Member[Any]):
     """A member on which any module can declare schedules, queues and locks as it is imported.
@@ -42,6 +47,8 @@ class ProjectMember(Member[Any]):
         super().__init__(wait_ready=False, start_timeout=START_TIMEOUT_S, registry=registry)
         del self._machine  # so that the cached property below takes effect
         self._lifecycle.before_first_use = self._before_first_use
+        if current() is Role.SERVER:
+            self._lifecycle.why_no_work = _NOT_DECLARED
 
     def start(self) -> None:
         """Start a server's member. In other processes, this only checks the settings."""

@@ -20,7 +20,15 @@ def before_serving(start: Callable[[], None]) -> None:
         # This is a preloading master. It must run no tasks, and its workers may yet change user or patch for gevent.
         from gunicorn.workers.base import Worker
 
-        _call_after(Worker, "load_wsgi", start)
+        init_process = Worker.init_process
+
+        @wraps(init_process)
+        def init_worker(worker: Worker) -> None:
+            # Every worker class must call this method of its base, but may replace `load_wsgi`.
+            _call_after(worker, "load_wsgi", start)
+            init_process(worker)
+
+        Worker.init_process = init_worker
     else:
         # A task must not run before the apps that follow ours have connected their signals.
         *_, last = apps.get_app_configs()

@@ -7,7 +7,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
 import django
-from django.conf import settings
+from django.conf import global_settings, settings
 from django.core import checks
 from django.utils.module_loading import autodiscover_modules
 
@@ -33,8 +33,12 @@ def declare(member: Member) -> None:
     autodiscover_modules("schedules")
     if not _uses_tasks():
         return
+    from .tasks.framework import task_backends
     from .tasks.runner import Runner, our_backends
 
+    for alias, entry in settings.TASKS.items():
+        if "WORKERS" in entry.get("OPTIONS", ()):
+            task_backends[alias]  # raises if it cannot be imported, whereas `our_backends` would skip it
     for backend in our_backends():
         workers = backend._options.workers
         if workers is None:
@@ -57,4 +61,5 @@ def _check_framework(**_: object) -> list[checks.CheckMessage]:
 
 
 def _uses_tasks() -> bool:
-    return settings.is_overridden("TASKS") and has_framework()
+    # Not `settings.is_overridden`, which is always false with Dynaconf.
+    return getattr(settings, "TASKS", None) != getattr(global_settings, "TASKS", None) and has_framework()

@@ -156,6 +156,7 @@ class Lifecycle:
         is_deferred: whether `defer` has been called, and the member not been closed since.
         before_first_use: called before a use starts the member. It may replace `settings`, or raise.
         workforce: returns the workers of the member's queues, if it has any.
+        why_no_work: why this process does not run its jobs and workers, and so is not ready; or "".
     """
 
     def __init__(
@@ -173,6 +174,7 @@ class Lifecycle:
         self.is_deferred = False
         self.before_first_use: Callable[[], None] | None = None
         self.workforce: Callable[[], Workforce | None] = lambda: None
+        self.why_no_work = ""
         self._departure: Departure | None = None  # since the process was last told to stop
         self._registry = registry
         self._jobs = jobs
@@ -208,9 +210,17 @@ class Lifecycle:
                 background.call(partial(self._start_at_first_use, started_here), must_finish=True)
             finally:
                 if started_here:
-                    self._on_first_use()
+                    self._start_work()
         assert self.process is not None
         return self.process
+
+    def _start_work(self) -> None:
+        """Unlike after `start`, an error here does not stop the program, so it has to show in the readiness."""
+        try:
+            self._on_first_use()
+        except Exception as error:
+            self.why_no_work = f"its jobs and workers could not start ({error}); restart its process"
+            logger.error("member {} is not ready: {}", self.settings.name, self.why_no_work)
 
     def running(self) -> Process:
         """Like `started`, but also raise `MemberClosed` or `MemberFailed`."""
@@ -275,7 +285,8 @@ class Lifecycle:
                 self.started()
                 with suppress(MemberNotReady):
                     background.call(partial(self.wait_ready, ATTACH_S))
-            return self.running().why_not_ready()
+            process = self.running()
+            return self.why_no_work or process.why_not_ready()
         except QuorateError as error:
             return str(error)
 
@@ -508,6 +519,7 @@ class Lifecycle:
     def stop(self) -> None:
         """Hand the member over or detach from it, and release everything. Idempotent."""
         self._is_open = False
+        self.why_no_work = ""
         timeout_s = self.settings.departure_timeout_s + self.settings.stop_timeout_ms / 1000 + FLUSH_S
         try:
             background.call(self._stop, timeout_s)
