@@ -23,9 +23,10 @@ from quorate.raft.machines.kv_queue_commands import MAX_PRIORITY
 from quorate.recipes.clients import awaitable, coroutines_of
 from quorate.recipes.wait_queue import TTL_S
 from quorate.typed.annotations import Kinds
-from quorate.typed.encoding import VALUE_2, Misfit
+from quorate.typed.encoding import Misfit
 from quorate.typed.errors import InvalidMachine, WrongArgument
 from quorate.typed.packing import pack
+from quorate.typed.payloads import PAYLOAD
 
 from . import hooks, operations
 from .claims import MAX_BACKOFF_S, MAX_COUNT, Policy
@@ -303,7 +304,7 @@ class AsyncQueue[T]:
         if type(priority) is not int or abs(priority) > MAX_PRIORITY:
             raise InvalidConfig("priority", priority, f"a whole number from -{MAX_PRIORITY} to {MAX_PRIORITY}")
         try:
-            data = pack(self._kind.encode(value, VALUE_2))
+            data = pack(self._kind.encode(value, PAYLOAD))
         except Misfit as misfit:
             raise WrongArgument(misfit.describe("value")) from None
         except UnicodeEncodeError:

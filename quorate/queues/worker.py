@@ -14,9 +14,10 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.actors.log import logger
 from quorate.raft.errors import OutcomeUnknown, QuorateError
-from quorate.typed.encoding import VALUE_2, Misfit
+from quorate.typed.encoding import Misfit
 from quorate.typed.kinds import Kind
 from quorate.typed.packing import unpack
+from quorate.typed.payloads import read_payload
 
 from .claims import Claim, Taker
 from .consumer import CALL_S, Consumer
@@ -56,7 +57,7 @@ class Job[T]:
 def decode(kind: Kind, data: bytes) -> tuple[Any, str]:
     """Return a value and "", or None and the reason why it cannot be decoded."""
     try:
-        return kind.read(unpack(data), VALUE_2), ""
+        return read_payload(kind, unpack(data)), ""
     except Exception as error:  # see `Kind.read`
         return None, f"cannot be decoded: {error.describe('value') if isinstance(error, Misfit) else one_line(error)}"
 

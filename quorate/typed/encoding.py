@@ -7,7 +7,7 @@ clients send. Encoding 3 applies from feature level 7, and only to snapshots, in
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Protocol
@@ -169,6 +169,7 @@ class Encoding:
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
+        is_complete: whether to name every field: none is omitted, and a `TypedDict` lists its absent keys as unset.
         has_tables: whether a snapshot uses encoding 3.
         is_local: whether a snapshot is written only to be read back at once; see `streams.Local`.
         is_sliced: whether a snapshot is being read, so that the work may pause; see `slices.py`.
@@ -177,6 +178,7 @@ class Encoding:
         rows: the shared objects of the snapshot being written.
         follow: returns the shared object for a link and its kind, in the snapshot being read.
         removed: checks snapshot fields that the class no longer has.
+        on_record: is called before a record is read, with its class's name, that class's fields, and the record.
         carried: keeps, or supplies, the data of the fields that pass through a snapshot unread.
         choices: the alternatives chosen so far by recursive unions within one value.
         depth: the current nesting depth, counted only in types that allow unbounded nesting.
@@ -191,6 +193,7 @@ class Encoding:
     is_strict: bool = False
     is_lean: bool = False
     has_unset: bool = True
+    is_complete: bool = False
     has_tables: bool = False
     is_local: bool = False
     is_sliced: bool = False
@@ -199,6 +202,7 @@ class Encoding:
     rows: SharedObjects | None = None
     follow: Callable[[Any, Any, Encoding], Any] | None = None
     removed: RemovedFields | None = None
+    on_record: Callable[[str, Set[str], dict[str, Any]], None] | None = None
     carried: CarriedFields | None = None
     choices: dict[object, object] | None = None
     depth: int = 0

@@ -332,7 +332,7 @@ class Record(Named):
                 written[name] = kind.write(written[name], encoding)
             except Misfit as misfit:
                 raise misfit.within(f".{name}") from None
-        if self._versioned_fields or encoding.is_lean:
+        if (self._versioned_fields and not encoding.is_complete) or encoding.is_lean:
             for name, default in self._defaults(encoding):
                 if written[name] == default:
                     del written[name]
@@ -371,6 +371,8 @@ class Record(Named):
             raise Misfit(self.text, plain)
         if self.is_recursive:
             encoding = self._inside(plain, encoding)
+        if encoding.on_record is not None:
+            encoding.on_record(self.text, self._by_name.keys(), plain)
         missing: tuple[Field, ...] = ()
         for name, attribute, types, field in self._readers:
             item = plain.get(name, MISSING)
@@ -539,9 +541,13 @@ class TypedDicts(Named):
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         items, kept = taken
         written = self._converted(items, "write", encoding)
+        if encoding.is_complete and UNSET not in self._by_name and (absent := self._by_name.keys() - written.keys()):
+            written[UNSET] = sorted(absent)
         return written | kept if kept else written
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:
+        if type(plain) is dict and encoding.on_record is not None:
+            encoding.on_record(self.text, self._by_name.keys(), plain)
         if type(plain) is dict and not plain.keys() <= self._by_name.keys():
             self._check_unknown(plain, (), encoding)
             known = {name: item for name, item in plain.items() if name in self._by_name}

@@ -29,6 +29,7 @@ from .migrations import MIGRATIONS
 from .mirrors import MIRRORS
 from .moving import MOVING
 from .mutation import BURSTS, Mutation, in_actors, in_core
+from .payloads import PAYLOADS
 from .progress import PROGRESS
 from .queues import QUEUES
 from .races import RACES
@@ -437,6 +438,7 @@ MUTATIONS = (
     *BUCKET,
     *WORKERS,
     *QUEUES,
+    *PAYLOADS,
     *FLOODS,
     *SCHEDULES,
     *TYPED_MACHINES,
