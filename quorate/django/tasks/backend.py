@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from functools import cached_property, lru_cache
+from collections.abc import Callable
+from functools import cached_property, lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from django.core import checks
@@ -11,9 +12,9 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 from django.utils.crypto import get_random_string
 
-from . import lookup
+from . import backport, lookup, transactions
 from .framework import BaseTaskBackend, InvalidTask, Task, TaskResult, TaskResultDoesNotExist, signals
-from .ids import NONCE_LENGTH, ResultId, label_of
+from .ids import NO_JOB, NONCE_LENGTH, ResultId, label_of
 from .options import MAX_SECONDS, Options, parse
 from .record import Record, as_json
 
@@ -30,6 +31,7 @@ class Tasks(BaseTaskBackend):
         TASKS = {"default": {"BACKEND": "quorate.django.Tasks", "OPTIONS": {"WORKERS": 4}}}
     """
 
+    task_class = backport.Task
     supports_defer = True
     supports_async_task = True
     supports_get_result = True
@@ -39,8 +41,14 @@ class Tasks(BaseTaskBackend):
         super().__init__(alias, params)
         self._params = params
 
+    @backport.shared_errors()
+    def validate_task(self, task: Task[..., Any]) -> None:
+        """Raise `InvalidTask` unless this back end can run the task."""
+        super().validate_task(task)
+
+    @backport.shared_errors()
     def enqueue(self, task: Task[..., Any], args: Any, kwargs: Any) -> TaskResult[Any]:
-        """Add a task at once, even inside a database transaction.
+        """Add a task. Inside `atomic`, that happens at the commit, which then raises the errors of the cluster.
 
         Raises:
             InvalidTask, TypeError, ValueError: no worker could run the task with these arguments.
@@ -50,6 +58,9 @@ class Tasks(BaseTaskBackend):
         self.validate_task(task)
         args, kwargs = as_json("the arguments", [args, kwargs])
         lookup.check_arguments(lookup.find_task(task.module_path), args, kwargs)
+        if _delay_s(task) > MAX_SECONDS:
+            raise InvalidTask(f"run_after is {task.run_after}; it must be at most 365 days ahead")
+        awaited = transactions.open_transactions() if self._options.on_commit else []
         record = Record(
             path=task.module_path,
             args=args,
@@ -59,21 +70,29 @@ class Tasks(BaseTaskBackend):
             run_after=None if task.run_after is None else task.run_after.isoformat(),
             nonce=get_random_string(NONCE_LENGTH),
             enqueued_at=timezone.now().isoformat(),
+            is_found_by_nonce=bool(awaited),
         )
         # An empty `QUEUES` allows any name. Workers cannot know those names, so such tasks share one queue.
         tasks = self._stored(task.queue_name if self.queues else SHARED_QUEUE)
-        job_id = tasks.queue.put(record.encode(), delay=_delay_s(task), priority=record.priority)
-        tasks.warn_if_unserved()
-        result = record.to_result(tasks.id_of(job_id, record), task, self.alias)
-        signals.task_enqueued.send(type(self), task_result=result)
+        if not awaited:
+            return self._put(tasks, record, task, signals.task_enqueued.send)
+        result = record.to_result(tasks.id_of(NO_JOB, record), task, self.alias)
+        # Robust, since an error at the commit means that the put has failed.
+        put = partial(self._put, tasks, record, task, signals.task_enqueued.send_robust)
+        transactions.put_on_commit(awaited, result, put)
         return result
 
+    @backport.shared_errors()
     def get_result(self, result_id: str) -> TaskResult[Any]:
         """Return a task's current state. Raise `TaskResultDoesNotExist` once its result has expired or been evicted."""
+        if waiting := transactions.waiting_result(str(result_id)):
+            return waiting
         id = ResultId.parse(str(result_id))
         if id is None:
             raise TaskResultDoesNotExist(result_id)
-        record = self._stored(id.label).current(id.job)
+        tasks = self._stored(id.label)
+        job_id = tasks.find_job(id.nonce) if id.job == NO_JOB else id.job
+        record = None if job_id is None else tasks.current(job_id)
         if record is None or record.nonce != id.nonce:
             raise TaskResultDoesNotExist(result_id)
         try:
@@ -98,8 +117,20 @@ class Tasks(BaseTaskBackend):
     def _queue_names(self) -> list[str]:
         return sorted(self.queues) or [SHARED_QUEUE]
 
+    def _put(
+        self, tasks: StoredTasks, record: Record, task: Task[..., Any], announce: Callable[..., object]
+    ) -> TaskResult[Any]:
+        job_id = tasks.put(record, min(_delay_s(task), MAX_SECONDS))
+        tasks.warn_if_unserved()
+        result = record.to_result(tasks.id_of(job_id, record), task, self.alias)
+        announce(type(self), task_result=result)
+        return result
+
     def _stored(self, queue_name: str) -> StoredTasks:
         return _stored_tasks(self.alias, label_of(queue_name), self._options)
+
+
+backport.relay_signals(Tasks)
 
 
 @lru_cache(maxsize=1000)  # Django creates a back end for each thread
@@ -112,7 +143,4 @@ def _stored_tasks(alias: str, label: str, options: Options) -> StoredTasks:
 def _delay_s(task: Task[..., Any]) -> float:
     if task.run_after is None:
         return 0.0
-    delay_s = task.run_after.timestamp() - time.time()
-    if delay_s > MAX_SECONDS:
-        raise InvalidTask(f"run_after is {task.run_after}; it must be at most 365 days ahead")
-    return max(delay_s, 0.0)
+    return max(task.run_after.timestamp() - time.time(), 0.0)

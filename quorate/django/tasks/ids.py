@@ -7,6 +7,7 @@ import re
 from typing import NamedTuple
 
 NONCE_LENGTH = 12
+NO_JOB = "0" * 28  # in an id that was issued before the store had named the job; the nonce then leads to it
 
 _LABEL = r"[\w-]{1,23}"  # Django promises ids of fewer than 64 characters
 _ID = re.compile(rf"([0-9a-f]{{28}})(\w{{{NONCE_LENGTH}}})({_LABEL})", re.ASCII)

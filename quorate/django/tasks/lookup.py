@@ -9,6 +9,7 @@ from django.utils.module_loading import import_string
 
 from quorate.actors.arguments import signature_of
 
+from .backport import is_task
 from .framework import BaseTaskBackend, InvalidTask, Task
 
 
@@ -19,10 +20,10 @@ def find_task(path: str) -> Task[..., Any]:
     if "__main__" in parts or parts[0] in sys.stdlib_module_names:  # importing some of these runs a program
         raise InvalidTask(f"{path!r} is not in a module of the project; {remedy}")
     try:
-        task = import_string(path)
+        task: Task[..., Any] = import_string(path)
     except ImportError as error:
         raise InvalidTask(f"the task {path!r} cannot be imported ({error}); {remedy}") from error
-    if not isinstance(task, Task):
+    if not is_task(task):
         raise InvalidTask(f"{path!r} is not a task; {remedy}")
     return task
 
@@ -45,7 +46,7 @@ def stand_in(path: str, backend: BaseTaskBackend) -> Task[..., Any]:
 
     missing.__module__, _, missing.__name__ = path.rpartition(".")
     missing.__qualname__ = missing.__name__
-    return Task(
+    return backend.task_class(
         func=missing,
         priority=0,
         backend=backend.alias,

@@ -18,6 +18,7 @@ _RANGES = {
     "GRACE": ("seconds", 0, MAX_SECONDS),
     "LIMIT": ("tasks", 1, MAX_TASKS),
 }
+_NAMES = (*_RANGES, "ON_COMMIT")
 
 
 class Options(NamedTuple):
@@ -27,12 +28,14 @@ class Options(NamedTuple):
         workers: the threads for each queue in each web process. None means one in dev mode, and otherwise none.
         result_ttl: the seconds for which a finished task's result is kept.
         grace, limit: those of each `Queue`.
+        on_commit: whether a task waits for the database transactions around its `enqueue`.
     """
 
     workers: int | None = None
     result_ttl: int = DAY_S
     grace: int = 15
     limit: int = 100_000
+    on_commit: bool = True
 
 
 def parse(alias: str, params: Mapping[str, Any]) -> Options:
@@ -41,17 +44,24 @@ def parse(alias: str, params: Mapping[str, Any]) -> Options:
     queues = params.get("QUEUES", [])
     if isinstance(queues, str) or not all(isinstance(name, str) and name for name in queues):
         raise ImproperlyConfigured(f"{where}['QUEUES'] is {queues!r}; it must be a list of names")
-    for name in _RANGES:
+    for name in _NAMES:
         if name in params:
             raise ImproperlyConfigured(f"{where} has {name!r}; move it into {where}['OPTIONS']")
     options = params.get("OPTIONS", {})
     if not isinstance(options, Mapping):
         raise ImproperlyConfigured(f"{where}['OPTIONS'] is {options!r}; it must be a dictionary")
     for name, value in options.items():
-        if name not in _RANGES:
-            raise ImproperlyConfigured(f"{where} has the unknown option {name!r}; the options are {', '.join(_RANGES)}")
-        unit, least, most = _RANGES[name]
-        if type(value) is not int or not least <= value <= most:
-            bound = f"a whole number of {unit} from {least} to {most:,}"
+        if name not in _NAMES:
+            raise ImproperlyConfigured(f"{where} has the unknown option {name!r}; the options are {', '.join(_NAMES)}")
+        if bound := _broken_bound(name, value):
             raise ImproperlyConfigured(f"{where}['OPTIONS'][{name!r}] is {value!r}; it must be {bound}")
     return Options(**{name.lower(): value for name, value in options.items()})
+
+
+def _broken_bound(name: str, value: object) -> str | None:
+    if name not in _RANGES:
+        return None if isinstance(value, bool) else "True or False"
+    unit, least, most = _RANGES[name]
+    if type(value) is int and least <= value <= most:
+        return None
+    return f"a whole number of {unit} from {least} to {most:,}"

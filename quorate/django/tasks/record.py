@@ -21,6 +21,7 @@ class Record:
 
     Attributes:
         nonce: the random part of the result's id. Ids often appear in URLs, and that of a job can be guessed.
+        is_found_by_nonce: whether the result's id lacks that of the job, because the task waited for a commit.
         errors: the path of each exception's class, and its traceback.
     """
 
@@ -32,6 +33,7 @@ class Record:
     run_after: str | None
     nonce: str
     enqueued_at: str
+    is_found_by_nonce: bool = False
     status: str = TaskResultStatus.READY
     started_at: str | None = None
     last_attempted_at: str | None = None

@@ -5,6 +5,9 @@ failed if the job is a dead letter. So enqueuing is a single write, and nothing 
 
 Workers write their progress and the result to a separate key. The store may evict that key, so results take no space
 from the queue.
+
+A task that waits for a commit gets its id before it has a job. Its nonce becomes the job's `key`, by which the queue
+finds the job while it waits or runs. After that, a link beside the result leads from the nonce to the job's id.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 
+from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.actors.log import logger
 from quorate.actors.runtime.loop import run
@@ -25,8 +29,8 @@ from quorate.raft.machines.kv_commands import EVICTABLE_ROOT
 from quorate.typed.packing import unpack
 
 from .framework import TaskResultStatus
-from .ids import ResultId, label_of
-from .options import DAY_S, Options
+from .ids import NO_JOB, ResultId, label_of
+from .options import DAY_S, MAX_SECONDS, Options
 from .record import Record
 
 RESULTS = EVICTABLE_ROOT + b"tasks/"
@@ -51,7 +55,25 @@ class StoredTasks:
 
     def id_of(self, job_id: str, record: Record) -> str:
         """Return the id of a task's result."""
-        return str(ResultId(job_id, record.nonce, self.label))
+        return str(ResultId(NO_JOB if record.is_found_by_nonce else job_id, record.nonce, self.label))
+
+    def put(self, record: Record, delay_s: float) -> str:
+        """Add a task, and return the id of its job."""
+        key = record.nonce if record.is_found_by_nonce else None
+        job_id = self.queue.put(record.encode(), delay=delay_s, key=key, priority=record.priority)
+        if key is not None:
+            # Workers write the link too. But the job may end before one has started it, or with one of release 0.4.
+            ttl = min(delay_s + DAY_S + self._result_ttl, MAX_SECONDS)
+            with suppress(QuorateError):  # the task has been enqueued
+                self._member.put(self._link_key(key), job_id, ttl=ttl, timeout=1.0)
+        return job_id
+
+    def find_job(self, nonce: str) -> str | None:
+        """Return the id of the job of a task that `is_found_by_nonce`."""
+        link = self._link_key(nonce)
+        # The link again at the end, because a worker may have written it, and finished the job, in between.
+        job_id = self._member.get(link) or self._job_with_key(nonce) or self._member.get(link)
+        return None if job_id is None else job_id.decode()
 
     def saved(self, job_id: str) -> Record | None:
         """Return what a worker has last saved about a task."""
@@ -61,7 +83,10 @@ class StoredTasks:
     def save(self, job: Job[bytes], record: Record) -> None:
         """Store a task's progress, or raise `JobLost` unless this worker still holds its job."""
         change = self._member.txn().if_value(self._lease_key(job.id), f"{job._keepalive.ticket:016x}")
-        change.put(self._result_key(job.id), record.encode(), ttl=self._result_ttl if record.finished_at else DAY_S)
+        ttl = self._result_ttl if record.finished_at else DAY_S
+        change.put(self._result_key(job.id), record.encode(), ttl=ttl)
+        if record.is_found_by_nonce:
+            change.put(self._link_key(record.nonce), job.id, ttl=ttl)
         while True:
             try:
                 if change.commit().succeeded:
@@ -110,6 +135,15 @@ class StoredTasks:
                     "in the OPTIONS of TASKS",
                     self.name,
                 )
+
+    def _job_with_key(self, key: str) -> bytes | None:
+        """Look a key up with a put that a limit of 0 keeps from adding anything."""
+        probe = operations.NewJob(delay_ms=0, key=key.encode(), value=b"")
+        (found,) = run(operations.add(self._jobs, [probe], limit=0, deadline=Deadline(TIMEOUT_S)))
+        return found if isinstance(found, bytes) else None
+
+    def _link_key(self, nonce: str) -> bytes:
+        return RESULTS + f"{self.name}/links/{nonce}".encode()
 
     def _lease_key(self, job_id: str) -> bytes:
         return self._jobs.held_key(job_id) + stored.LEASE

@@ -1,6 +1,7 @@
 """Django's tests of its two task back ends, with ours in the place of both.
 
-The dummy one is ours without a worker. The immediate one is ours with a worker that runs after each `enqueue`.
+The dummy one is ours without a worker. The immediate one is ours without `ON_COMMIT`, and with a worker that runs after
+each `enqueue`.
 """
 
 import logging
@@ -36,6 +37,9 @@ class Unserved(Tasks):
 
 
 class Served(Tasks):
+    def __init__(self, alias, params):
+        super().__init__(alias, params | {"OPTIONS": params.get("OPTIONS", {}) | {"ON_COMMIT": False}})
+
     def enqueue(self, task, args, kwargs):
         result = super().enqueue(task, args, kwargs)
         call_command(quorate_worker.Command(), "--burst", backend=self.alias)  # one test hides all apps
