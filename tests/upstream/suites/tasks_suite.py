@@ -38,7 +38,8 @@ class Unserved(Tasks):
 
 class Served(Tasks):
     def __init__(self, alias, params):
-        super().__init__(alias, params | {"OPTIONS": params.get("OPTIONS", {}) | {"ON_COMMIT": False}})
+        super().__init__(alias, params)
+        self._options = self._options._replace(on_commit=False)  # the tests expect `OPTIONS` to be empty
 
     def enqueue(self, task, args, kwargs):
         result = super().enqueue(task, args, kwargs)
