@@ -1,4 +1,9 @@
-"""A claimed job as its process knows it, and the rules for what becomes of it."""
+"""A claimed job as its process knows it, and the rules for what becomes of it.
+
+A start that ends without a report is a *crash*: the process has died, or has lost the job. Any job of that process may
+be the cause, so a job's first crashes use no attempt. After those it is a *suspect*. A process runs one suspect at a
+time, which parts a job that kills its process from its neighbours, and from then on a crash counts.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +20,7 @@ from .home import Home, Reply
 
 MAX_BACKOFF_S = 3600.0
 MAX_COUNT = 1_000_000_000
+FREE_CRASHES = 2  # with one, the jobs of any host that has died would have to run one by one
 
 
 class Policy(NamedTuple):
@@ -29,12 +35,26 @@ class Policy(NamedTuple):
     is_pool: bool
 
 
+class Tally(NamedTuple):
+    """How a job's earlier starts have ended. The store keeps it as one number, with the cutoffs in the lowest byte."""
+
+    failures: int
+    cutoffs: int
+
+    @classmethod
+    def decode(cls, number: int) -> Tally:
+        return cls(*divmod(number, 256))
+
+    def encode(self) -> int:
+        return min(256 * self.failures + min(self.cutoffs, 255), MAX_COUNT)
+
+
 @dataclass(eq=False)
 class Claim:
     """One attempt at a job.
 
     Attributes:
-        cutoffs: how often a graceful stop has cut the job off.
+        starts: how often the job has been claimed, including this time, less the refunds.
         context: the trace context of its put; empty if there was none.
         until_s: the time before which its lease cannot expire.
         holders: the thread and the task that run it.
@@ -42,6 +62,8 @@ class Claim:
         on_cutoff: interrupts the job, if that is possible.
         reply: is sent once its outcome is stored, if a caller waits for that.
         is_in_doubt: whether its outcome may have been stored by a request that has failed.
+        is_stopping: whether its process has begun to stop.
+        verdict: why the job is to become a dead letter as soon as it returns, if it is.
         era: that of the cluster in which it was claimed.
     """
 
@@ -50,8 +72,8 @@ class Claim:
     until_s: float
     id: bytes
     data: bytes
-    attempt: int
-    cutoffs: int
+    starts: int
+    tally: Tally
     token: int
     context: bytes = b""
     holders: tuple[object, ...] = ()
@@ -60,35 +82,68 @@ class Claim:
     timers: list[Stop] = field(default_factory=list)
     reply: Reply | None = None
     is_in_doubt: bool = False
+    is_stopping: bool = False
+    verdict: str | None = None
     era: Era = field(default_factory=Era)
     _is_lost: bool = False
 
     @property
-    def lost(self) -> bool:
-        """Whether another worker may have the job. Once true, this stays true. Any thread may ask."""
-        if self.home.now_s() >= self.until_s or self.home.is_inherited or self.era.is_over:
-            self._is_lost = True  # latch it: a renewal may succeed concurrently
-        return self._is_lost
+    def crashes(self) -> int:
+        return max(self.starts - 1 - self.tally.failures, 0)
+
+    @property
+    def is_suspect(self) -> bool:
+        return self.crashes >= FREE_CRASHES
+
+    @property
+    def attempt(self) -> int:
+        return self.starts - min(self.crashes, FREE_CRASHES)
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether its lease may have expired. Unless another worker takes the job, a renewal makes up for that."""
+        return self.home.now_s() >= self.until_s
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether the job's result can no longer count. Once true, this stays true. Any thread may ask."""
+        return self._is_lost or self.home.is_inherited or self.era.is_over
 
     def lose(self) -> None:
         self._is_lost = True
 
+    def lose_if_overdue(self) -> bool:
+        """Return `is_lost`, for a caller that will not finish a job which another worker may have."""
+        if self.is_overdue:
+            self.lose()
+        return self.is_lost
+
     def report(self, state: int, *, is_refund: bool = False) -> Report:
         """Return a report on the job. With `is_refund`, this attempt does not count."""
-        attempts = self.attempt - 1 if is_refund else self.attempt
-        return Report(self.id, self.ticket, state, min(attempts, MAX_COUNT), min(self.cutoffs, MAX_COUNT))
+        starts = self.starts - 1 if is_refund else self.starts
+        return Report(self.id, self.ticket, state, min(starts, MAX_COUNT), self.tally.encode())
+
+    def refund_report(self, delay_s: float = 0.0) -> Report:
+        """Return the report that puts the job back, without counting this attempt."""
+        report = self.report(RETRY, is_refund=True)
+        report.delay_ms = round(1000 * delay_s)
+        return report
 
     def failure_report(self, policy: Policy, problem: str, *, backs_off: bool = True) -> Report:
         """Return the report for a failed attempt: a retry, or a dead letter after the last one."""
         if self.attempt >= policy.attempts:
-            report = self.report(DEAD)
-            text = "".join(each if each.isprintable() else " " for each in problem[:MAX_ERROR_BYTES])
-            report.error = text.encode()[:MAX_ERROR_BYTES].decode(errors="ignore").encode()
-            return report
+            return self.dead_report(problem)
         report = self.report(RETRY)
+        report.tally = self.tally._replace(failures=self.tally.failures + 1).encode()
         if backs_off:
             backoff_s = min(policy.backoff * 2 ** min(self.attempt - 1, 64), MAX_BACKOFF_S)
             report.delay_ms = math.ceil(1000 * backoff_s)
+        return report
+
+    def dead_report(self, problem: str) -> Report:
+        report = self.report(DEAD)
+        text = "".join(each if each.isprintable() else " " for each in problem[:MAX_ERROR_BYTES])
+        report.error = text.encode()[:MAX_ERROR_BYTES].decode(errors="ignore").encode()
         return report
 
 

@@ -21,11 +21,11 @@ from quorate.actors.log import logger
 from quorate.actors.runtime.loop import Event
 from quorate.client.store.lease_keepalive import SAFE_TTL_FRACTION
 from quorate.raft.errors import NoSpace, OutcomeUnknown, Overloaded, TooManyReads
-from quorate.raft.machines.kv_queue_commands import DEAD, FINISHED, MAX_BATCH, RETRY, RUNNING, Exchange, Report
+from quorate.raft.machines.kv_queue_commands import DEAD, FINISHED, MAX_BATCH, RUNNING, Exchange, Report
 from quorate.raft.machines.kv_queues import ABANDONED
 
 from . import operations, stored
-from .claims import Claim, Policy, Taker
+from .claims import FREE_CRASHES, Claim, Policy, Taker, Tally
 from .errors import JobLost, QueueEmpty
 from .home import Home, Reply
 from .stored import Exchanged, StoredJobs
@@ -33,6 +33,7 @@ from .watch import ReadyWatch
 
 CALL_S = 5.0  # the timeout of a request
 RETRY_S = 0.5
+POSTPONE_S = 1.0  # for a job that must not begin beside one that this process runs
 LINGER_S = 0.02  # how long a busy pool that keeps up with its queue collects its next batch
 RECHECK_S = 1.0  # how often a process that leaves the jobs to others asks whether it still should
 MIN_STANDBY_S = 0.02
@@ -48,6 +49,8 @@ class Consumers:
     Attributes:
         leaves_work_to_others: see `Dispatcher`.
         active: those that have workers or jobs, as an ordered set.
+        held: the queue and the id of each job that they run.
+        suspect: the one among those jobs that may be the cause of crashes, if any.
         is_stopping: whether a graceful stop has begun.
         closing_error: what `take` raises, once the stop is complete.
     """
@@ -56,6 +59,8 @@ class Consumers:
         self.home = home
         self.leaves_work_to_others = leaves_work_to_others
         self.active: dict[Consumer, None] = {}
+        self.held: set[tuple[str, bytes]] = set()
+        self.suspect: Claim | None = None
         self.is_stopping = False
         self.closing_error: Exception | None = None
 
@@ -111,7 +116,7 @@ class Consumer:
         """Forget a worker that no longer waits, and return the job that it has not begun."""
         self._answer([taker])
         if taker.claim is not None and taker.claim in self._running:
-            self._end(taker.claim, taker.claim.report(RETRY, is_refund=True))
+            self._end(taker.claim, taker.claim.refund_report())
         self.wake()
 
     def finish(self, claim: Claim, problem: str | None, reply: Reply | None, *, backs_off: bool = True) -> None:
@@ -121,7 +126,9 @@ class Consumer:
                 reply.send(JobLost(self.policy.name, claim.id.decode()))
             return
         claim.reply = reply
-        if problem is None:
+        if claim.verdict is not None:
+            self._end(claim, claim.dead_report(claim.verdict))
+        elif problem is None:
             self._end(claim, claim.report(FINISHED))
         elif self.group.is_stopping:  # the stop may have closed what the job needs, so the error does not count
             self.cut_off(claim)
@@ -137,9 +144,7 @@ class Consumer:
         """Retry a job soon, without counting this attempt."""
         if claim in self._running:
             claim.reply = reply
-            report = claim.report(RETRY, is_refund=True)
-            report.delay_ms = round(1000 * RETRY_S)
-            self._end(claim, report)
+            self._end(claim, claim.refund_report(RETRY_S))
 
     def interrupt(self, claim: Claim, problem: str) -> None:
         """End an attempt that was cancelled.
@@ -159,6 +164,7 @@ class Consumer:
         """Begin the grace period. `caller` is the thread or task that waits for the stop, and so cannot run a job."""
         grace_s = min(grace_s, self.policy.grace)
         for claim in list(self._running):
+            claim.is_stopping = True
             if caller in claim.holders or claim in self._interrupted:
                 self.cut_off(claim)
             else:
@@ -172,12 +178,13 @@ class Consumer:
         """Return a job to the queue, without counting this attempt."""
         if claim not in self._running:
             return
-        claim.cutoffs += 1
-        self._end(claim, claim.report(RETRY, is_refund=True))
+        cutoffs = claim.tally.cutoffs + 1
+        claim.tally = claim.tally._replace(cutoffs=cutoffs)
+        self._end(claim, claim.refund_report())
         if claim.on_cutoff is not None:
             claim.on_cutoff()
-        if claim.cutoffs > 1:
-            self._warn(claim.id, f"was cut off by {claim.cutoffs} stops; raise the queue's grace, or split the job")
+        if cutoffs > 1:
+            self._warn(claim.id, f"was cut off by {cutoffs} stops; raise the queue's grace, or split the job")
 
     def wake(self) -> None:
         if self.group.closing_error is not None:
@@ -257,8 +264,8 @@ class Consumer:
             self._running[claim] = now_s + self.policy.ttl / 3
             self._running.move_to_end(claim)
             if claim.begin_by_s <= now_s:  # its thread or loop has stalled
-                self._end(claim, claim.report(RETRY, is_refund=True))
-            elif not claim.lost:
+                self._end(claim, claim.refund_report())
+            elif not claim.is_lost:
                 self._reports[claim] = claim.report(RUNNING, is_refund=self.group.is_stopping)
 
     async def _exchange(self, wanted: int) -> None:
@@ -269,7 +276,8 @@ class Consumer:
         if wanted:
             self._open_ticket = ticket
         ttl_ms = round(1000 * policy.ttl)
-        request = Exchange(stored.wall_ms(), ticket, ttl_ms, policy.attempts, wanted, is_undo, list(sent.values()))
+        max_starts = policy.attempts + FREE_CRASHES
+        request = Exchange(stored.wall_ms(), ticket, ttl_ms, max_starts, wanted, is_undo, list(sent.values()))
         asked_s = self.home.now_s()
         try:
             result = await operations.exchange(self._jobs(), request, self.timeout_s)
@@ -285,8 +293,10 @@ class Consumer:
         until_s = asked_s + SAFE_TTL_FRACTION * policy.ttl  # see `LeaseKeepalive`
         for (claim, report), is_accepted in zip(sent.items(), result.accepted, strict=True):
             self._on_answer(claim, report, bool(is_accepted), until_s)
-        for claimed in result.claimed:
-            self._hand_out(Claim(self.home, ticket, until_s, *claimed, era=self.home.era), asked_s)
+        for id, data, starts, tally, token, context in result.claimed:
+            claim = Claim(self.home, ticket, until_s, id, data, starts, Tally.decode(tally), token, context)
+            claim.era = self.home.era
+            self._hand_out(claim, asked_s)
         for id in result.buried:
             self._warn_of_dead_letter(id, ABANDONED)
         self._adjust_standby(result, was_only_claim=bool(wanted) and not sent)
@@ -307,7 +317,7 @@ class Consumer:
         if report.state == DEAD and (is_accepted or claim.is_in_doubt):
             self._warn_of_dead_letter(claim.id, report.error)
         if report.state == FINISHED and not is_accepted and self.group.is_stopping:
-            self._reports[claim] = claim.report(RETRY, is_refund=True)  # this report may have replaced the refund
+            self._reports[claim] = claim.refund_report()  # this report may have replaced the refund
         error: Exception | None = None
         if not is_accepted and claim.is_in_doubt:
             error = OutcomeUnknown("the job's outcome was sent, but its result did not arrive")
@@ -319,9 +329,15 @@ class Consumer:
             logger.warning("{}", error)
 
     def _hand_out(self, claim: Claim, asked_s: float) -> None:
-        if self.group.is_stopping or claim.lost or not self._takers:
-            self._reports[claim] = claim.report(RETRY, is_refund=True)
+        if self.group.is_stopping or claim.lose_if_overdue() or not self._takers:
+            self._reports[claim] = claim.refund_report()
             return
+        if (self.policy.name, claim.id) in self.group.held or (claim.is_suspect and self.group.suspect is not None):
+            self._reports[claim] = claim.refund_report(POSTPONE_S)
+            return
+        self.group.held.add((self.policy.name, claim.id))
+        if claim.is_suspect:
+            self.group.suspect = claim
         self._has_warned = False
         taker = next(iter(self._takers))
         taker.claim = claim
@@ -400,6 +416,9 @@ class Consumer:
     def _release(self, claim: Claim) -> None:
         claim.lose()
         del self._running[claim]
+        self.group.held.remove((self.policy.name, claim.id))
+        if self.group.suspect is claim:
+            self.group.suspect = None
         self._interrupted.pop(claim, None)
         while claim.timers:
             claim.timers.pop()()

@@ -23,7 +23,7 @@ class QueueEmpty(NoEffect):
 
 
 class JobLost(NoEffect):
-    """The job's lease ended before its worker finished, so the job was not marked done and may run again."""
+    """Its worker no longer held the job at its end, so the job was not marked done and may run again."""
 
     def __init__(self, name: str, id: str) -> None:
         super().__init__(

@@ -93,7 +93,7 @@ class Pool:
                 get_hub().handle_system_error(type(interruption), interruption)  # raises it in the main greenlet
                 continue
             # A member logs its own failure. A traceback from each job whose call it has failed would bury the cause.
-            was_cut_off = consumer.home.has_failed or (consumer.group.is_stopping and job.lost)
+            was_cut_off = consumer.home.has_failed or (consumer.group.is_stopping and job._keepalive.is_lost)
             self._submit(worker, job, error, was_cut_off=was_cut_off)
             del job, error  # the next job may be long in coming
 
@@ -120,7 +120,7 @@ class Pool:
             claim.holders = holders_on(self._loop)
             if self._is_asyncio:
                 claim.on_cutoff = partial(self._loop.from_threads(), cancel)
-            errors.append(None if claim.lost else await self._attempt(job))
+            errors.append(None if claim.lose_if_overdue() else await self._attempt(job))
             has_ended.set()
 
         cancel = self._loop.spawn(attempt)

@@ -34,7 +34,8 @@ class Job[T]:
     Attributes:
         id: what `put` returned. It is the same in every attempt, so it can serve as an idempotency key.
         value: what was passed to `put`.
-        attempt: 1 for the first attempt. An attempt that was cut off by a graceful stop does not count.
+        attempt: 1 for the first attempt. One that a graceful stop has cut off does not count, nor do the first two
+            that end with the death of their process.
         token: a fencing token, which increases each time a job is taken. Pass it with the job's writes, so that their
             receiver can reject those of an earlier attempt that is still running.
     """
@@ -49,9 +50,11 @@ class Job[T]:
     def lost(self) -> bool:
         """Whether another worker may have this job by now. If so, stop working on it.
 
-        It becomes true when the job's lease ends, or when the job outlasts the `grace` period of a stop.
+        It becomes true when the job's lease ends, or when the job outlasts the `grace` period of a stop. A job that has
+        seen it true is not marked done, since it may have stopped early. One that never asks is marked done unless
+        another worker has taken it.
         """
-        return self._keepalive.lost
+        return self._keepalive.lose_if_overdue()
 
 
 def decode(kind: Kind, data: bytes) -> tuple[Any, str]:
@@ -97,7 +100,7 @@ class Worker:
                 value, problem = decode(self._kind, claim.data)
                 if problem:
                     self._leave_to_others(claim, problem)
-                elif claim.lost:  # this thread or loop has stalled
+                elif claim.lose_if_overdue():  # this thread or loop has stalled
                     self._home.call(partial(self._consumer.withdraw, taker))
                 else:
                     return Job(claim.id.decode(), value, claim.attempt, claim.token, claim)
@@ -126,7 +129,7 @@ class Worker:
         """
         consumer = self._consumer
         claim = job._keepalive
-        if error is None and claim.lost:
+        if error is None and claim.is_lost:
             # The job may have stopped early. The store may still have the lease, as log time pauses in an outage.
             self._home.call(partial(consumer.abandon, claim))
             raise JobLost(consumer.policy.name, job.id)

@@ -300,7 +300,7 @@ class KeyValue:
     def _apply_update(self, command: bytes) -> Result:
         from . import kv_updates  # imported lazily, like the queues
 
-        update = kv_updates.decode(command, self._leases.clock is not None)
+        update = kv_updates.decode(command, self._is_level_8())
         self._end_overdue([update.key])
         put, result = update.resolve(self)
         if put is not None:
@@ -561,6 +561,9 @@ class KeyValue:
     def _renew_lease_of(self, key: bytes) -> bool:
         """Renew a key's lease, and return whether it has one."""
         return self._leases.keep_alive(self._leases.of.get(key, 0), self._now_ms) is not None
+
+    def _is_level_8(self) -> bool:
+        return self._leases.clock is not None  # see `__quorate_time__`
 
     def _get_queues(self) -> "Queues":
         if self._work_queues is None:

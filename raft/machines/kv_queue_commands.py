@@ -61,21 +61,22 @@ class Report:
     Attributes:
         ticket: that of the exchange which claimed the job. The report is ignored if another has claimed it since.
         state: `RUNNING`, `FINISHED`, `RETRY` or `DEAD`.
-        attempts, cutoffs: the job's counts from now on. They are absolute, so that a report can be repeated.
+        attempts: the job's count from now on. It is absolute, so that a report can be repeated.
+        tally: a number that the store only keeps for the job's next worker; see `quorate.queues.claims.Tally`.
         delay_ms: the time until a retry.
         error: the printable text of a dead letter.
     """
 
-    __slots__ = ("attempts", "cutoffs", "delay_ms", "error", "id", "state", "ticket")
+    __slots__ = ("attempts", "delay_ms", "error", "id", "state", "tally", "ticket")
 
     def __init__(
-        self, id: bytes, ticket: int, state: int, attempts: int, cutoffs: int, delay_ms: int = 0, error: bytes = b""
+        self, id: bytes, ticket: int, state: int, attempts: int, tally: int, delay_ms: int = 0, error: bytes = b""
     ) -> None:
         self.id = id
         self.ticket = ticket
         self.state = state
         self.attempts = attempts
-        self.cutoffs = cutoffs
+        self.tally = tally
         self.delay_ms = delay_ms
         self.error = error
 
@@ -135,7 +136,7 @@ def exchange(name: bytes, request: Exchange) -> bytes:
     parts = [_head(EXCHANGE, name), numbers]
     for each in request.reports:
         numbers = struct.pack(
-            _REPORT, each.ticket, each.state, each.attempts, each.cutoffs, each.delay_ms, len(each.id), len(each.error)
+            _REPORT, each.ticket, each.state, each.attempts, each.tally, each.delay_ms, len(each.id), len(each.error)
         )
         parts += (numbers, each.id, each.error)
     return b"".join(parts)
@@ -238,13 +239,13 @@ def _take_job(data: bytes, at: int) -> "tuple[NewJob, int]":
 
 
 def _take_report(data: bytes, at: int) -> "tuple[Report, int]":
-    (ticket, state, attempts, cutoffs, delay_ms, id_bytes, error_bytes), id_at = _take_numbers(data, at, _REPORT)
+    (ticket, state, attempts, tally, delay_ms, id_bytes, error_bytes), id_at = _take_numbers(data, at, _REPORT)
     error_at = id_at + id_bytes
     end = error_at + error_bytes
     _check("state", state, RUNNING, DEAD)
     if delay_ms > MAX_TTL_MS or error_bytes > MAX_ERROR_BYTES or end > len(data):
         raise MalformedCommand("the delay, the id or the error of a report is too long")
-    return Report(data[id_at:error_at], ticket, state, attempts, cutoffs, delay_ms, data[error_at:end]), end
+    return Report(data[id_at:error_at], ticket, state, attempts, tally, delay_ms, data[error_at:end]), end
 
 
 def _take_numbers(data: bytes, at: int, layout: str) -> "tuple[tuple[int, ...], int]":

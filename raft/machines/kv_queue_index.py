@@ -26,12 +26,12 @@ _MAX_DIGITS = 14
 
 
 class Record:
-    """The state of a job: the JSON array `[id, slot, put_ms, attempts, worker, error]`, and `cutoffs` unless it is 0.
+    """The state of a job: the JSON array `[id, slot, put_ms, attempts, worker, error]`, and `tally` unless it is 0.
 
     The core has no JSON parser, so it accepts only the spelling that every release writes.
     """
 
-    __slots__ = ("attempts", "cutoffs", "id", "put_ms", "slot", "worker")
+    __slots__ = ("attempts", "id", "put_ms", "slot", "tally", "worker")
 
     def __init__(self, id: bytes, slot: int, put_ms: int, attempts: int = 0) -> None:
         self.id = id
@@ -39,7 +39,7 @@ class Record:
         self.put_ms = put_ms
         self.attempts = attempts
         self.worker = b""
-        self.cutoffs = 0
+        self.tally = 0
 
     @staticmethod
     def decode(key: bytes, value: bytes) -> "Record | None":
@@ -55,7 +55,7 @@ class Record:
         record = Record(id, int(fields[1]), int(fields[2]), int(fields[3]))
         record.worker = fields[4][1:-1]
         if len(fields) == 7 and _is_number(fields[6]):
-            record.cutoffs = int(fields[6])
+            record.tally = int(fields[6])
         return record
 
     def encode(self, worker: bytes = b"", error: bytes = b"") -> bytes:
@@ -63,7 +63,7 @@ class Record:
         if error:
             error = error.replace(b"\\", b"\\\\").replace(b'"', b'\\"')
         numbers = f'", {self.slot}, {self.put_ms}, {self.attempts}, "'.encode()
-        end = f'", {self.cutoffs}]'.encode() if self.cutoffs else b'"]'
+        end = f'", {self.tally}]'.encode() if self.tally else b'"]'
         return b"".join((b'["', self.id, numbers, worker, b'", "', error, end))
 
 

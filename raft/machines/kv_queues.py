@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from .kv_transactions import Operation
     from .protocols import QueueStore
 
-    # A job's id and value, its attempts including this one, its cutoffs, its claim's revision, and its trace context.
+    # A job's id and value, its attempts including this one, its tally, its claim's revision, and its trace context.
     Claimed = tuple[bytes, bytes, int, int, int, bytes]
 
 MAX_CLAIMED_BYTES = 256 * 1024  # a result ends with the job that reaches this size
@@ -201,7 +201,7 @@ class _Queue:
         """
         index = self._index
         worker = _worker_with(request.ticket)
-        accepted = bytes([self._report(report, request.wall_ms) for report in request.reports])
+        accepted = bytes([self._report(report, request) for report in request.reports])
         if request.is_undo:
             self._undo(worker)
         claimed: list[Claimed] = []
@@ -253,29 +253,38 @@ class _Queue:
             store._delete(key)
         value = store._value_of(self._prefix + VALUES + record.id) or b""
         context = self._index.attributes_of(record).context[: commands.MAX_CONTEXT_BYTES]
-        return record.id, value, record.attempts, record.cutoffs, store.revision, context
+        return record.id, value, record.attempts, record.tally, store.revision, context
 
-    def _report(self, report: "Report", wall_ms: int) -> bool:
+    def _report(self, report: "Report", request: "Exchange") -> bool:
+        """Return whether a report counts. From feature level 8 on, it does until another claim has replaced its own."""
         key = self._prefix + TAKEN + report.id
         record = self._index.record_at(key)
         if record is None or record.worker != _worker_with(report.ticket):
             return False
         if report.state == commands.FINISHED:
-            has_lease = key + LEASE in self._index.values
-            if has_lease:
+            counts = self._store._is_level_8() or key + LEASE in self._index.values
+            if counts:
                 self._forget(key, record)
-            return has_lease
+            return counts
         is_refunded = report.attempts != record.attempts
         record.attempts = report.attempts
-        record.cutoffs = report.cutoffs
+        record.tally = report.tally
         if report.state == commands.RUNNING:
             if is_refunded:
                 self._store._put(key, record.encode(record.worker))
-            return self._store._renew_lease_of(key + LEASE)
+            return self._renew(key, record, request.ttl_ms)
         if report.state == commands.RETRY:
-            self._retry(key, record, wall_ms, report.delay_ms)
+            self._retry(key, record, request.wall_ms, report.delay_ms)
         else:
             self._bury(key, record, report.error)
+        return True
+
+    def _renew(self, key: bytes, record: Record, ttl_ms: int) -> bool:
+        if self._store._renew_lease_of(key + LEASE):
+            return True
+        if not self._store._is_level_8():
+            return False
+        self._store._operate(PUT_WITH_TTL, key + LEASE, record.worker, ttl_ms)
         return True
 
     def _undo(self, worker: bytes) -> None:

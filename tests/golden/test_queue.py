@@ -59,9 +59,9 @@ def test_queue_reads_the_golden_keys(cluster):
         cluster.put(key, value.encode("latin-1"), ttl=ttl)
     queue = Queue(cluster, "mail", Email)
 
-    for to, attempt in (("ready", 1), ("running", 2), ("delayed", 1)):
+    for to, starts in (("ready", 1), ("running", 2), ("delayed", 1)):
         with queue.take(20) as job:
-            assert (job.value, job.attempt) == (Email(to, DAY), attempt)
+            assert (job.value, job._keepalive.starts) == (Email(to, DAY), starts)
     (letter,) = queue.dead_letters()
     assert (letter.value.to, letter.put_at.year, letter.error) == ("dead", 2023, "OSError: no route to Zürich")
     assert queue.discard() == 1

@@ -55,7 +55,7 @@ def test_jobs_of_one_command_succeed_or_fail_one_by_one():
     assert (first == repeated < second, refused) == (True, CROWDED)
 
 
-def test_only_the_holder_of_the_lease_finishes_a_job():
+def test_at_level_7_only_the_holder_of_the_lease_finishes_a_job():
     store = new_store()
     id = store.apply(add()).value[0]
     assert (claim(store), claim(store, 2)) == ([(id, 1)], [])
@@ -71,6 +71,22 @@ def test_only_the_holder_of_the_lease_finishes_a_job():
     assert not is_accepted(store, Report(id, 1, FINISHED, 1, 0))
     assert is_accepted(store, Report(id, 2, FINISHED, 2, 0))
     assert (len(store), store.lease_count) == (1, 0)
+
+
+@pytest.mark.parametrize(("state", "after"), [(FINISHED, (0, 0, 0, 0)), (RUNNING, (0, 0, 1, 0))])
+def test_report_counts_after_the_lease_until_the_job_is_claimed_again(state, after):
+    store = new_store(8)
+    store.__quorate_time__(1, 0, 0)
+    id = store.apply(add()).value[0]
+    claim(store)
+    store.pass_time(1001)
+    assert claim(store, 2) == [(id, 2)]
+    store.pass_time(2002)
+    assert counts(store) == (1, 0, 0, 0)
+
+    assert not is_accepted(store, Report(id, 1, state, 1, 0))
+    assert is_accepted(store, Report(id, 2, state, 2, 0))
+    assert counts(store) == after
 
 
 def test_undo_returns_only_the_jobs_of_its_ticket_with_their_attempts():

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate import AsyncMember, AsyncQueue, JobLost, Member, MemberClosed, Queue, UsageError
+from quorate import AsyncMember, AsyncQueue, Member, MemberClosed, Queue, UsageError
 from tests.support.forked import in_a_fork
 from tests.support.waiting import T, until
 
@@ -88,15 +88,15 @@ def test_cancellation_at_the_end_of_the_block_still_marks_the_job_done(tmp_path)
     asyncio.run(main())
 
 
-def test_job_whose_lease_was_revoked_unnoticed_is_not_marked_done(tmp_path):
+def test_job_whose_lease_has_ended_is_done_if_nobody_has_taken_it(tmp_path):
     with Member(dev=True, data_dir=tmp_path) as member:
         queue = Queue(member, "q", int, ttl=600)
         queue.put(1, timeout=T)
 
-        with pytest.raises(JobLost), queue.take(T):
+        with queue.take(T):
             member.revoke(member.leases(T)[0].id, T)
 
-        assert take(queue, T) == 1
+        assert queue.length(T) == 0
 
 
 def test_foreign_key_is_named(tmp_path):

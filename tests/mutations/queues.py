@@ -4,6 +4,7 @@ from .mutation import in_package
 
 _SCRIPTED = "tests/workers/test_queues.py"
 _RANDOM = "tests/workers/test_queue_faults.py"
+_ATTEMPTS = "tests/workers/test_attempts.py"
 _LOCAL = "tests/recipes/test_queue.py"
 _STORE = "tests/machines/test_kv_queues.py"
 
@@ -23,17 +24,27 @@ QUEUES = (
     _in_store("a delayed job loses its priority", "kv_queue_index", "_released, key, id,", '_released, key, b"",'),
     _in_store("a restore loses priorities", "kv_queue_index", "self.follow(key, len(self.prefix))", "pass", _STORE),
     _in_store("a restore loses the index", "kv_restore", "self._get_queues().follow(key, 1)", "pass", _STORE),
-    _in_store("an expired job is marked done", "kv_queues", "if has_lease:", "if True:", _STORE),
+    _in_store("level 7 marks an expired job done", "kv_queues", "if counts:", "if True:", _STORE),
+    _in_store("a late result is refused", "kv_queues", "self._store._is_level_8() or ", "", _ATTEMPTS),
+    _in_store("a late renewal is refused", "kv_queues", "if not self._store._is_level_8():", "if True:", _ATTEMPTS),
     _in_store("a job kills workers forever", "kv_queues", "if key in index.taken and", "if False and", _SCRIPTED),
     _in_store("a delay is cut short", "kv_queues", "max(delay_ms, MIN_TTL_MS)", "max(delay_ms // 2, MIN_TTL_MS)"),
-    _bug("a worker overlooks the end of its lease", "claims", "self.home.now_s() >= self.until_s or ", ""),
-    _bug("an abandoned job is marked done", "worker", "if error is None and claim.lost:", "if False:"),
+    _bug(
+        "a worker overlooks the end of its lease", "claims", "return self.home.now_s() >= self.until_s", "return False"
+    ),
+    _bug("an abandoned job is marked done", "worker", "if error is None and claim.is_lost:", "if False:"),
     _bug(
         "a cutoff uses an attempt",
         "consumer",
-        "is_refund=True))\n        if claim.on_cutoff",
-        "is_refund=False))\n        if claim.on_cutoff",
+        "claim.refund_report())\n        if claim.on_cutoff",
+        'claim.failure_report(self.policy, ""))\n        if claim.on_cutoff',
     ),
+    _bug(
+        "a job starts beside itself", "consumer", "(self.policy.name, claim.id) in self.group.held or ", "", _ATTEMPTS
+    ),
+    _bug("suspects run together", "consumer", "self.group.suspect = claim", "pass", _ATTEMPTS),
+    _bug("every crash uses an attempt", "claims", " - min(self.crashes, FREE_CRASHES)", "", _ATTEMPTS),
+    _bug("a failure counts as a crash", "claims", "self.tally.failures + 1", "self.tally.failures"),
     _bug("a stop does not wait for its reports", "workforce", "self.home.now_s() + FLUSH_S", "0"),
     _bug("a kill in a stop uses an attempt", "consumer", "RUNNING, is_refund=True", "RUNNING", _SCRIPTED),
     _bug(

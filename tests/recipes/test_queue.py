@@ -20,7 +20,7 @@ from quorate import (
     WrongArgument,
 )
 from quorate.queues import stored
-from quorate.queues.claims import Claim
+from quorate.queues.claims import Claim, Tally
 
 
 @pytest.fixture
@@ -159,7 +159,7 @@ def test_key_is_taken_until_its_job_is_done_cancelled_or_dead(cluster, caplog):
 @pytest.mark.contract("Q3")
 def test_default_retries_span_an_hour_only_with_worker(cluster):
     def span_s(policy):
-        claims = [Claim(None, 0, 0, b"0", b"", attempt, 0, 0) for attempt in range(1, 100)]
+        claims = [Claim(None, 0, 0, b"0", b"", 1 + failures, Tally(failures, 0), 0) for failures in range(99)]
         return sum(claim.failure_report(policy, "").delay_ms for claim in claims) / 1000
 
     queue = Queue(cluster, "q")._queue
@@ -246,10 +246,10 @@ def test_worker_that_lost_its_job_cannot_mark_it_done(cluster):
 
     for lease in cluster.leases():
         cluster.revoke(lease.id)
-    with queue.take(1) as second:
+    with Queue(cluster.client(), "q", int).take(1) as second:
         with pytest.raises(JobLost):
             taking.__exit__(None, None, None)
-        assert (second.attempt, second.token > first.token) == (2, True)
+        assert second.token > first.token
 
 
 def test_releases_with_and_without_a_new_field_share_a_queue(cluster):

@@ -282,8 +282,8 @@ class Worker:
         self.site.host.notice("crash")
         self._exit()
 
-    def freeze(self) -> None:
-        self.loop.call_soon(self._freeze)
+    def freeze(self, seconds: float | None = None) -> None:
+        self.loop.call_soon(partial(self._freeze, seconds))
 
     def close(self) -> None:
         self._begin_close()  # steps name this method through the class, so subclasses override the other
@@ -364,8 +364,8 @@ class Worker:
         self.is_alive = False
         self.service.scheduler.next(self.vanish)
 
-    def _freeze(self) -> None:
-        seconds = self.rng.pick((0.3, 1.2, 4)) * self.service.timeout_s
+    def _freeze(self, seconds: float | None = None) -> None:
+        seconds = seconds or self.rng.pick((0.3, 1.2, 4)) * self.service.timeout_s
         self.log(f"is frozen for {seconds:.2f} s")
         self.site.host.notice("pause")
         self.is_frozen = True

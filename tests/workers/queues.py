@@ -6,12 +6,13 @@ from asyncio import CancelledError
 from collections import Counter, defaultdict
 from contextlib import suppress
 from functools import partial
-from itertools import count
+from itertools import count, pairwise
 from random import Random
 from unittest.mock import patch
 
 from quorate import AsyncQueue, JobLost, NoEffect, QuorateError
 from quorate.queues import stored
+from quorate.queues.claims import FREE_CRASHES
 from quorate.queues.workforce import FLUSH_S
 from quorate.raft.machines.kv_queues import ABANDONED, _Queue
 from quorate.transport_sim.workloads.member_ports import JobFailed
@@ -37,6 +38,11 @@ def cancelled_at(step, coroutine, is_late):
         return end.value
     finally:
         coroutine.close()
+
+
+def is_lost(job):
+    """Return what `job.lost` would, but without the job having seen it."""
+    return job._keepalive.is_lost or job._keepalive.is_overdue
 
 
 def seed_queues(service):
@@ -88,6 +94,7 @@ class Queues(Workload):
         self._taken = defaultdict(list)
         self._running = {}
         self._succeeded, self._done = set(), set()  # the tokens of attempts that may have been, or were, marked done
+        self._late = set()  # the tokens of attempts that have ended after their lease
         self._stopped = []  # a job that ran as a stop began, the revision at its end, and whether the job outlasted it
         self._revision = 0  # the highest that any member has reached
         seed_queues(service)
@@ -165,11 +172,18 @@ class Queues(Workload):
             raise InvariantError("Q1", f"job {number} lived on after it was cancelled")
         if not is_dead and is_cancelled is False and not self._succeeded.intersection(tokens[-1:]):
             raise InvariantError("Q3", f"job {number} is neither done nor dead")
-        least = 1
-        for worker, job in runs:
-            if not least <= job.attempt <= self._attempts:
-                raise InvariantError("Q3", f"job {number} had the attempts {[job.attempt for _, job in runs]}")
-            least = job.attempt if worker.is_closing else job.attempt + 1
+        self.service.seen["results that count after the lease"] += bool(self._late & self._done & set(tokens))
+        attempts = [job.attempt for _, job in runs]
+        repeats = sum(
+            job.attempt == again.attempt and not worker.is_closing for (worker, job), (_, again) in pairwise(runs)
+        )
+        if (
+            attempts != sorted(attempts)
+            or not set(attempts) <= set(range(1, self._attempts + 1))
+            or repeats > FREE_CRASHES
+        ):
+            raise InvariantError("Q3", f"job {number} had the attempts {attempts}")
+        self.service.seen["crashes that used no attempt"] += repeats
 
     def _check_stop(self, job, changes, end_revision, was_cut_off):
         """By the end of a stop, a job is gone or has its attempt back, unless another claim has come first."""
@@ -180,9 +194,9 @@ class Queues(Workload):
         if not records and not any(b"/values/" in key for key, _ in changes):
             raise InvariantError("Q5", f"the stop of its process has left {job} to its lease")
         for _, _, _, attempts, worker, error, *_ in records:
-            if (worker and attempts >= job.attempt) or error == ABANDONED.decode():
+            if (worker and attempts >= job._keepalive.starts) or error == ABANDONED.decode():
                 break
-            if attempts != job.attempt - 1:
+            if attempts != job._keepalive.starts - 1:
                 raise InvariantError("Q5", f"the stop of its process has used an attempt of {job}")
             self.service.seen["attempts refunded"] += 1
 
@@ -236,7 +250,7 @@ class Queues(Workload):
         async def observed_join():
             await join()
             began_s, jobs = begun[0]
-            if any(job.token in self._running and not job.lost for job in jobs):
+            if any(job.token in self._running and not is_lost(job) for job in jobs):
                 self._violate("Q5", f"{worker} has stopped, but a job is not lost")
             if self.service.now_s() - began_s < FLUSH_S and not worker.process.failure:
                 self._stopped += [(job, self._revision, job.token in self._running) for job in jobs]
@@ -323,6 +337,11 @@ class Queues(Workload):
             self._violate("Q1", f"{job} runs although it was cancelled")
         if self._is_held(job.id):
             self._violate("Q2", f"{worker} gets {job}, which another worker holds")
+        if any(
+            each is worker and other.id == job.id and not other._keepalive.is_stopping
+            for each, other in self._running.values()
+        ):
+            self._violate("Q2", f"{worker} begins {job} beside itself")
         self._taken[job.value].append((worker, job))
         self._running[job.token] = worker, job
         try:
@@ -332,9 +351,12 @@ class Queues(Workload):
             del self._running[job.token]
         if self._rng.happens(0.2):
             raise JobFailed
-        if not job.lost:  # otherwise it has stopped early
-            self._succeeded.add(job.token)
-            self.service.seen["jobs done"] += 1
+        if job.value % 2 and job.lost:
+            return  # it has stopped early; the other jobs never ask
+        self._succeeded.add(job.token)
+        self.service.seen["jobs done"] += 1
+        if job._keepalive.is_overdue:
+            self._late.add(job.token)
 
     def _jumps_s(self, since_s=0):
         """Return how far leaders' clocks have jumped forward, which shortens delays and leases in true time."""
@@ -347,7 +369,7 @@ class Queues(Workload):
     def _is_held(self, id):
         if Exemption.WILD_CLOCK.covers(self._jumps_s(since_s=self.service.now_s() - 2 * self._ttl)):
             return False
-        return any(job.id == id and not job.lost for _, job in self._running.values())
+        return any(job.id == id and not is_lost(job) for _, job in self._running.values())
 
     def _identify(self, number, id):
         if self._ids.setdefault(number, id) != id:

@@ -1,5 +1,6 @@
 """A work queue in simulated processes: what it costs, and scripted faults."""
 
+import json
 from asyncio import CancelledError
 from contextlib import suppress
 from functools import partial
@@ -17,8 +18,10 @@ from tests.workers import queues
 
 
 @pytest.fixture
-def service():
-    with Service(RandomSource(0), Plan(1)) as service:
+def service(request):
+    plan = Plan(1)
+    plan.config |= getattr(request, "param", {})
+    with Service(RandomSource(0), plan) as service:
         service.buffer_bytes, service.pipe_us = 1 << 17, 100
         queues.seed_queues(service)
         yield service
@@ -148,6 +151,7 @@ def test_stops_use_no_attempts(service, is_killed):
 
 
 @pytest.mark.contract("Q5")
+@pytest.mark.parametrize("service", [{"feature_level": 7}], indirect=True, ids=["level 7"])
 def test_job_that_ends_in_a_stop_after_its_lease_keeps_its_attempt(service):
     (owner, worker), done = start(service, 2), []
     queue = AsyncQueue(owner.calls, "q", attempts=1)
@@ -162,10 +166,12 @@ def test_job_that_ends_in_a_stop_after_its_lease_keeps_its_attempt(service):
     worker.loop.spawn(work)
     owner.loop.spawn(partial(queue.put, "job"))
     service.run(1)
+    records = [json.loads(record) for record in queues.items_under(owner.site.host, "jobs/").values()]
     owner.loop.spawn(partial(consume, queue, done))
     service.run(1)
 
     assert done == [("job", 1)]
+    assert records[0][3] == 0  # its attempts
 
 
 @pytest.mark.contract("Q3")
@@ -225,7 +231,7 @@ def test_take_that_is_cancelled_before_its_block_costs_no_attempt(service, is_la
 
 @pytest.mark.contract("Q3")
 def test_job_that_kills_its_workers_becomes_a_dead_letter(service):
-    owner, *others = start(service, 4)
+    owner, *others = start(service, 6)
 
     async def die(worker):
         async with AsyncQueue(worker.calls, "q", attempts=2, ttl=1).take():
@@ -234,7 +240,7 @@ def test_job_that_kills_its_workers_becomes_a_dead_letter(service):
     owner.loop.spawn(partial(AsyncQueue(owner.calls, "q").put, "poison"))
     for worker in others:
         worker.loop.spawn(partial(die, worker))
-    service.run(5)
+    service.run(8)
 
     assert sum(worker.is_alive for worker in others) == 1
     assert len(queues.keys_under(owner.site.host, "dead/")) == 1

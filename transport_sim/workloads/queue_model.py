@@ -40,7 +40,7 @@ class Report(NamedTuple):
     ticket: int = 0
     state: int = RUNNING
     attempts: int = 0
-    cutoffs: int = 0
+    tally: int = 0
     delay_ms: int = 0
     error: bytes = b""
 
@@ -53,11 +53,11 @@ class Record(NamedTuple):
     put_ms: int
     attempts: int = 0
     worker: str = ""
-    cutoffs: int = 0
+    tally: int = 0
 
     def encode(self, error: bytes = b"") -> bytes:
         fields = [self.id.decode(), self.slot, self.put_ms, self.attempts, self.worker, error.decode()]
-        return json.dumps([*fields, self.cutoffs] if self.cutoffs else fields).encode()
+        return json.dumps([*fields, self.tally] if self.tally else fields).encode()
 
 
 class _Slot(NamedTuple):
@@ -156,7 +156,7 @@ class Queue:
             return None
         if holder := self._holder(self._slots().get(record.slot, _Slot()).key):
             return holder
-        self._enqueue(record._replace(attempts=0, cutoffs=0))
+        self._enqueue(record._replace(attempts=0, tally=0))
         self._release(b"dead/" + id)
         return id
 
@@ -171,7 +171,7 @@ class Queue:
         reports: tuple[Report, ...],
     ) -> tuple[object, ...]:
         worker = f"{ticket:016x}"
-        accepted = bytes(self._accept(report, wall_ms) for report in reports)
+        accepted = bytes(self._accept(report, wall_ms, ttl_ms) for report in reports)
         for taken in self.records(TAKEN):
             if is_undo and taken.worker == worker:
                 self._enqueue(taken._replace(attempts=max(taken.attempts - 1, 0)))
@@ -223,23 +223,26 @@ class Queue:
             self._delete(path)
         value = self.values.get(b"values/" + record.id, b"")
         context = self._slots().get(record.slot, _Slot()).context
-        return record.id, value, record.attempts, record.cutoffs, self.state.revision, context
+        return record.id, value, record.attempts, record.tally, self.state.revision, context
 
-    def _accept(self, report: Report, wall_ms: int) -> bool:
+    def _accept(self, report: Report, wall_ms: int, ttl_ms: int) -> bool:
         path = TAKEN + report.id
         stored = self._record(path)
         if stored is None or stored.worker != f"{report.ticket:016x}":
             return False
-        record = stored._replace(attempts=report.attempts, cutoffs=report.cutoffs)
+        record = stored._replace(attempts=report.attempts, tally=report.tally)
         marker = self.state.items.get(self._prefix + path + b"/lease")
         if report.state == RUNNING:
             if record.attempts != stored.attempts:
                 self._put(path, record.encode())
-            if not (marker and marker.lease):
+            if marker and marker.lease:
+                self.state = self.state.renew(marker.lease, self._now_ms)
+            elif self.state.clock:
+                self._put(path + b"/lease", stored.worker.encode(), ttl_ms)
+            else:
                 return False
-            self.state = self.state.renew(marker.lease, self._now_ms)
         elif report.state == FINISHED:
-            if marker is None:
+            if marker is None and not self.state.clock:
                 return False
             self._forget(path, record)
         elif report.state == RETRY:
