@@ -82,6 +82,12 @@ async def length(jobs: StoredJobs, timeout: float) -> int:
     return ready + delayed + running
 
 
+async def dead_count(jobs: StoredJobs, timeout: float) -> int:
+    """Count the dead letters."""
+    _, _, _, dead, _ = await _counts(jobs, timeout)
+    return dead
+
+
 async def has_ready(jobs: StoredJobs, timeout: float) -> bool:
     """Return whether a job waits for a worker, without writing."""
     ready, *_ = await _counts(jobs, timeout)

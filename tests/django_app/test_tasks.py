@@ -1,5 +1,6 @@
 """Tasks and schedules in a real project. `tasks_app/tests.py` has the cases that need only one process."""
 
+import os
 import shutil
 import signal
 from pathlib import Path
@@ -78,7 +79,7 @@ def wait_for_attempt(project, process, number):
 
 
 def test_tests_of_the_project_pass(project):
-    assert "Ran 18 tests" in project.manage("test")
+    assert "Ran 23 tests" in project.manage("test")
 
 
 def test_development_server_runs_schedules_and_the_task_of_a_migration(project):
@@ -125,6 +126,22 @@ def test_task_of_a_killed_worker_is_finished_by_one_that_is_stopping(project):
 
     assert worker.wait() == 0
     assert outcome(server, id) == ["SUCCESSFUL", 2, worker.process.pid]
+
+
+@pytest.mark.posix
+@pytest.mark.contract("Q5")
+def test_task_whose_child_is_killed_by_the_stop_runs_again(project):
+    variables = production(project)
+    server = project.start(RUNSERVER, **variables)
+    id = server.get("/enqueue/convert").text
+    worker = project.start(WORKER, **variables)
+    wait_for_attempt(project, worker, 1)
+
+    os.killpg(worker.process.pid, signal.SIGTERM)
+    assert worker.wait() == 0
+    project.manage("quorate_worker", "--burst", **variables)
+
+    assert outcome(server, id)[:2] == ["SUCCESSFUL", 2]
 
 
 @pytest.mark.posix

@@ -21,6 +21,7 @@ from quorate import (
 )
 from quorate.queues import stored
 from quorate.queues.claims import Claim, Tally
+from tests.support.stolen_jobs import steal
 
 
 @pytest.fixture
@@ -240,16 +241,11 @@ def test_unfit_worker_is_rejected(cluster):
 def test_worker_that_lost_its_job_cannot_mark_it_done(cluster):
     queue = Queue(cluster, "q", int, ttl=3)
     queue.put(1)
-    taking = queue.take()
-    first = taking.__enter__()
-    assert drain(queue, 7) == []
+    with pytest.raises(JobLost), queue.take():
+        assert drain(queue, 7) == []
+        steal(cluster, "q")
 
-    for lease in cluster.leases():
-        cluster.revoke(lease.id)
-    with Queue(cluster.client(), "q", int).take(1) as second:
-        with pytest.raises(JobLost):
-            taking.__exit__(None, None, None)
-        assert second.token > first.token
+    assert queue.length() == 1
 
 
 def test_releases_with_and_without_a_new_field_share_a_queue(cluster):

@@ -22,6 +22,7 @@ class Record:
     Attributes:
         nonce: the random part of the result's id. Ids often appear in URLs, and that of a job can be guessed.
         is_found_by_nonce: whether the result's id lacks that of the job, because the task waited for a commit.
+        ticket: that of the claim whose worker has saved the record.
         errors: the path of each exception's class, and its traceback.
     """
 
@@ -41,6 +42,7 @@ class Record:
     worker_ids: list[str] = field(default_factory=list)
     errors: list[tuple[str, str]] = field(default_factory=list)
     return_value: Any = None
+    ticket: str | None = None
 
     @classmethod
     def decode(cls, data: bytes) -> Record:

@@ -1,8 +1,8 @@
 """Runs the jobs of a queue as tasks.
 
-If the task raises an exception, that is its result, and the job is done. But if the task cannot start, or its result
-cannot be stored, the job fails, and the queue retries it. During a deploy, that lets a worker of the next release take
-a task that this release does not have.
+If the task raises an exception, that is its result, and the job becomes a dead letter at once. But if the task cannot
+start, or its result cannot be stored, the queue retries the job. During a deploy, that lets a worker of the next
+release take a task that this release does not have.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import asyncio
 import os
 import socket
 import threading
+import time
 from collections.abc import Awaitable, Callable
 from functools import cache, partial
 from inspect import iscoroutinefunction
@@ -22,17 +23,18 @@ from django.utils import timezone
 
 from quorate.queues import failures
 from quorate.queues.errors import JobLost, QueueEmpty
-from quorate.queues.queue import has_workers
+from quorate.queues.queue import WORKER_ATTEMPTS, has_workers
 from quorate.queues.tracing import note_failure
 from quorate.queues.worker import Job, is_stop_request
 from quorate.queues.workforce import drain_at_exit
 
-from . import lookup
+from . import failed, lookup
 from .backend import Tasks
-from .framework import InvalidTaskBackend, Task, TaskContext, TaskResult, signals, task_backends
+from .framework import InvalidTaskBackend, Task, TaskContext, TaskResult, TaskResultStatus, signals, task_backends
 from .record import Record
 
 POLL_S = 0.2
+NOTICE_S = 0.1  # a signal to the whole group may kill a task's child before this process has begun to stop
 
 
 def our_backends() -> list[Tasks]:
@@ -77,26 +79,58 @@ class Runner:
 
     def run(self, job: Job[bytes]) -> None:
         """Run a job's task, and store the result."""
-        record = self.tasks.saved(job.id) or Record.decode(job.value)
-        if record.finished_at:
-            return  # the last worker lost the job just after it had stored the result
-        task = lookup.find_task(record.path)
-        lookup.check_arguments(task, record.args, record.kwargs)
+        record = self._load(job)
+        if record.finished_at:  # the last worker lost the job just after it had stored the result
+            if record.status == TaskResultStatus.FAILED:
+                self.tasks.keep_as_failed(job, f"{record.path} raised {record.errors[-1][0]}")
+            return
+        try:
+            if job.attempt > WORKER_ATTEMPTS:
+                raise RuntimeError(
+                    f"none of its {WORKER_ATTEMPTS} attempts has ended; it may kill or stall its process"
+                )
+            task = lookup.find_task(record.path)
+            lookup.check_arguments(task, record.args, record.kwargs)
+        except Exception as error:
+            if job.attempt < WORKER_ATTEMPTS:
+                raise
+            self._fail(job, record, lookup.stand_in(record.path, self._backend), error, has_run=False)
+        else:
+            self._attempt(job, record, task)
+
+    def _load(self, job: Job[bytes]) -> Record:
+        saved = self.tasks.saved(job.id)
+        if saved is None:
+            return Record.decode(job.value)
+        if saved.status != TaskResultStatus.FAILED or job._keepalive.starts > 1:
+            return saved
+        requeued = Record.decode(job.value)
+        self.tasks.save(job, requeued)  # at once, or the next attempt would take the old failure for this one's
+        return requeued
+
+    def _attempt(self, job: Job[bytes], record: Record, task: Task[..., Any]) -> None:
         record.start(f"{socket.gethostname()[:50]}:{os.getpid()}", _now())
         self.tasks.save(job, record)
         try:
             return_value = self._call(job, self._result(job, record, task))
             record.succeed(return_value, _now())
         except BaseException as error:
-            if _is_caused_by_exit(error):
+            if _is_caused_by_stop(job, error):
                 raise
-            if job.lost:  # that may have caused the error, so leave the task to its next attempt
+            if job._keepalive.is_lost:  # that may have caused the error, so leave the task to its next attempt
                 raise JobLost(self.tasks.name, job.id) from error
-            note_failure(job, error)
-            record.fail(type(error), "".join(format_exception(error)), _now())
-            self._finish(job, record, task)  # here, because Django's receiver logs the current exception
+            self._fail(job, record, task, error, has_run=True)
         else:
             self._finish(job, record, task)
+
+    def _fail(
+        self, job: Job[bytes], record: Record, task: Task[..., Any], error: BaseException, *, has_run: bool
+    ) -> None:
+        """Call this while handling the error, because Django's receiver logs the current exception."""
+        note_failure(job, error)
+        record.fail(type(error), "".join(format_exception(error)), _now())
+        self._finish(job, record, task)
+        self.tasks.keep_as_failed(job, failed.verdict(record.path, error, has_run=has_run))
 
     def _call(self, job: Job[bytes], result: TaskResult[Any]) -> object:
         signals.task_started.send(type(self._backend), task_result=result)
@@ -131,7 +165,7 @@ async def _cancel_if_lost(job: Job[bytes], call: Callable[[], Awaitable[object]]
     assert running is not None
 
     def check() -> None:
-        if job.lost:
+        if job._keepalive.is_lost:
             running.cancel()
         elif not running.done():
             loop.call_later(POLL_S, check)
@@ -140,9 +174,12 @@ async def _cancel_if_lost(job: Job[bytes], call: Callable[[], Awaitable[object]]
     return await call()
 
 
-def _is_caused_by_exit(error: BaseException) -> bool:
+def _is_caused_by_stop(job: Job[bytes], error: BaseException) -> bool:
     # Executors and new threads may be refused once the interpreter has begun to exit.
-    return is_stop_request(error) or (isinstance(error, RuntimeError) and "interpreter shutdown" in str(error))
+    if is_stop_request(error) or (isinstance(error, RuntimeError) and "interpreter shutdown" in str(error)):
+        return True
+    time.sleep(NOTICE_S)
+    return job._keepalive.is_stopping
 
 
 def _now() -> str:

@@ -1,6 +1,6 @@
 """Where the tasks of one queue are in the store.
 
-Until a task has finished, its status is derived from its job: the task is running while the job has a lease, and has
+Until a task has succeeded, its status is derived from its job: the task is running while the job has a lease, and has
 failed if the job is a dead letter. So enqueuing is a single write, and nothing has to be repaired after a crash.
 
 Workers write their progress and the result to a separate key. The store may evict that key, so results take no space
@@ -19,6 +19,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import Unavailable
 from quorate.actors.log import logger
 from quorate.actors.runtime.loop import run
+from quorate.client.store.transactions import Transaction
 from quorate.django.process import get_member
 from quorate.queues import operations, stored
 from quorate.queues.errors import JobLost
@@ -28,6 +29,7 @@ from quorate.raft.errors import OutcomeUnknown, Overloaded, QuorateError
 from quorate.raft.machines.kv_commands import EVICTABLE_ROOT
 from quorate.typed.packing import unpack
 
+from . import failed
 from .framework import TaskResultStatus
 from .ids import NO_JOB, ResultId, label_of
 from .options import DAY_S, MAX_SECONDS, Options
@@ -46,11 +48,11 @@ class StoredTasks:
         self.label = label
         self.name = f"tasks.{label_of(alias)}.{label}"
         self._member = get_member()
-        self.queue = Queue(
-            self._member, self.name, bytes, attempts=WORKER_ATTEMPTS, grace=options.grace, limit=options.limit
-        )
+        attempts = WORKER_ATTEMPTS + 1  # the last one only records the failure
+        self.queue = Queue(self._member, self.name, bytes, attempts=attempts, grace=options.grace, limit=options.limit)
         self._jobs = stored.StoredJobs(self._member._async, self.name)
         self._result_ttl = options.result_ttl
+        self._limit = options.limit
         self._next_check_s = 0.0
 
     def id_of(self, job_id: str, record: Record) -> str:
@@ -81,39 +83,44 @@ class StoredTasks:
         return None if data is None else Record.decode(data)
 
     def save(self, job: Job[bytes], record: Record) -> None:
-        """Store a task's progress, or raise `JobLost` unless this worker still holds its job."""
-        change = self._member.txn().if_value(self._lease_key(job.id), f"{job._keepalive.ticket:016x}")
-        ttl = self._result_ttl if record.finished_at else DAY_S
-        change.put(self._result_key(job.id), record.encode(), ttl=ttl)
-        if record.is_found_by_nonce:
-            change.put(self._link_key(record.nonce), job.id, ttl=ttl)
+        """Store a task's progress, or raise `JobLost` if another worker has taken its job."""
+        record.ticket = f"{job._keepalive.ticket:016x}"
         while True:
             try:
-                if change.commit().succeeded:
+                if self._save_under_lease(job.id, record) or self._save_after_lease(job.id, record):
                     return
                 raise JobLost(self.name, job.id)
             except Unavailable, OutcomeUnknown, Overloaded:
                 # Retry only a final result, since giving that up would run the task again. The record of a start is not
                 # retried, because a late duplicate could overwrite the result.
-                if job.lost or not record.finished_at:
+                if job._keepalive.is_lost or not record.finished_at:
                     raise
             time.sleep(RETRY_S)
+
+    def keep_as_failed(self, job: Job[bytes], verdict: str) -> None:
+        """Have the job of a failed task become a dead letter as it returns."""
+        job._keepalive.verdict = verdict
+        with suppress(QuorateError):  # the next failure makes up for it
+            failed.make_room(self._member, self.name, self._limit, len(job.value))
 
     def current(self, job_id: str) -> Record | None:
         """Return the state of a task; None if it never existed, or its result is gone."""
         saved = self.saved(job_id)
-        if saved is not None and saved.finished_at:
+        if saved is not None and saved.status == TaskResultStatus.SUCCESSFUL:
             return saved
-        is_held = self._member.get(self._lease_key(job_id)) is not None
+        ticket = self._member.get(self._lease_key(job_id))
         dead = run(self._jobs.find_dead(job_id, TIMEOUT_S))
         value = run(self._jobs.value(job_id, TIMEOUT_S))
         saved = self.saved(job_id)  # last, because a worker saves the result before it deletes the job
         if saved is not None and saved.finished_at:
-            return saved
+            is_requeued = value and not dead and (ticket is None or ticket.decode() != saved.ticket)
+            if saved.status == TaskResultStatus.SUCCESSFUL or not is_requeued:
+                return saved
+            saved = None
         if not value:
             return None
         record = saved or Record.decode(unpack(value))
-        if not is_held:
+        if ticket is None:
             record.status = TaskResultStatus.READY
         for _, letter in dead:
             problem = f"the task is a dead letter of the queue {self.name!r}: {letter.error}"
@@ -135,6 +142,23 @@ class StoredTasks:
                     "in the OPTIONS of TASKS",
                     self.name,
                 )
+
+    def _save_under_lease(self, job_id: str, record: Record) -> bool:
+        return self._commit(self._member.txn().if_value(self._lease_key(job_id), record.ticket), job_id, record)
+
+    def _save_after_lease(self, job_id: str, record: Record) -> bool:
+        """Save unless the job has been claimed again, as this worker may only have stalled."""
+        for item in self._member.scan(self._jobs.held_key(job_id)):
+            if not item.key.endswith(stored.LEASE) and stored.Record.of(item).worker == record.ticket:
+                return self._commit(self._member.txn().if_revision(item.key, item.revision), job_id, record)
+        return False
+
+    def _commit(self, change: Transaction, job_id: str, record: Record) -> bool:
+        ttl = self._result_ttl if record.finished_at else DAY_S
+        change.put(self._result_key(job_id), record.encode(), ttl=ttl)
+        if record.is_found_by_nonce:
+            change.put(self._link_key(record.nonce), job_id, ttl=ttl)
+        return change.commit().succeeded
 
     def _job_with_key(self, key: str) -> bytes | None:
         """Look a key up with a put that a limit of 0 keeps from adding anything."""

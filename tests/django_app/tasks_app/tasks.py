@@ -3,6 +3,7 @@
 import asyncio
 import os
 import signal
+import subprocess
 import time
 from pathlib import Path
 
@@ -26,6 +27,20 @@ def repeat(text, times):
 @task
 def fail(text, times):
     raise ValueError(text * times)
+
+
+@task
+def fail_at_first():
+    calls.append(None)
+    if len(calls) == 1:
+        raise ValueError("card declined")
+
+
+@task(takes_context=True)
+def convert(context):
+    """Run a program, which a signal to the process group ends."""
+    if context.attempt == 1:
+        subprocess.run(["sh", "-c", "touch attempt-1; exec sleep 600"], check=True)
 
 
 @task

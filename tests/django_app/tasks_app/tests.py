@@ -18,9 +18,11 @@ from shop import tasks
 from quorate import JobLost, OutcomeUnknown, Queue, QueueFull, StoreFull, Unavailable
 from quorate.client.store.transactions import Transaction
 from quorate.django import member
+from quorate.django.tasks import failed
 from quorate.django.tasks.record import MAX_JSON_BYTES
 from quorate.django.tasks.runner import Runner
 from quorate.queues import stored
+from tests.support.stolen_jobs import expire_claims, steal
 from tests.support.waiting import until
 
 NAME = "tasks.default.default"
@@ -46,12 +48,6 @@ def status(result):
 
 def work_until_finished(result):
     until(lambda: work() or status(result) != "READY", "for the task to run", 60)
-
-
-def expire_claims():
-    for item in member.scan("quorate/queues/"):
-        if item.lease:
-            member.revoke(item.lease)
 
 
 @contextmanager
@@ -190,31 +186,95 @@ class Tests(TestCase):
         work()
         self.assertEqual((status(result), result.errors), ("SUCCESSFUL", []))
 
+    def test_failed_task_is_a_dead_letter_and_runs_again_when_requeued(self):
+        result = tasks.fail_at_first.enqueue()
+        with self.assertLogs("django.tasks", "ERROR"):
+            work()
+        (letter,) = Queue(member, NAME).dead_letters()
+        self.assertEqual(letter.error, "shop.tasks.fail_at_first raised ValueError: card declined")
+        self.assertEqual((status(result), result.errors[0].exception_class), ("FAILED", ValueError))
+
+        Queue(member, NAME).requeue()
+        self.assertEqual(status(result), "READY")
+        work()
+        self.assertEqual((status(result), result.errors, Queue(member, NAME).dead_letters()), ("SUCCESSFUL", [], []))
+
+    def test_task_that_cannot_start_or_always_crashes_sends_task_finished(self):
+        results = [tasks.echo.enqueue(1)]
+        for _ in range(15):
+            steal(member, NAME)
+        expire_claims(member)
+        results.append(tasks.repeat.enqueue("x", 1))
+        finished = []
+
+        def have_all_finished():
+            work()
+            expire_claims(member)  # and so the pause before each retry
+            return len(finished) == 2
+
+        with (
+            patch.dict(vars(tasks)),
+            receiving(signals.task_finished, finished.append),
+            self.assertLogs("django.tasks"),
+        ):
+            del tasks.repeat
+            until(have_all_finished, "for the tasks to fail", 60)
+        self.assertEqual([(each.id, each.status) for each in finished], [(each.id, "FAILED") for each in results])
+        crashed, missing = Queue(member, NAME).dead_letters()
+        self.assertIn("shop.tasks.echo was given up: RuntimeError: none of its 13 attempts", crashed.error)
+        self.assertIn("cannot be imported", missing.error)
+        self.assertEqual(tasks.calls, [])
+
+    @configured(OPTIONS={"LIMIT": 6})
+    def test_failed_tasks_never_fill_their_queue(self):
+        tasks.echo.enqueue("has never run")
+        with suppress(OSError), Queue(member, NAME, bytes, attempts=1).take():
+            raise OSError("no luck")
+        with self.assertLogs("django.tasks", "ERROR"):
+            for number in range(8):
+                tasks.fail.enqueue(str(number), 1)
+                work()
+        errors = [letter.error.rpartition(": ")[2] for letter in Queue(member, NAME).dead_letters()]
+        self.assertEqual(errors, ["no luck", "6", "7"])
+
+    def test_failed_tasks_never_fill_the_store(self):
+        member.cluster.set_quota(2**20)
+        with patch.object(failed, "MIN_KEPT", 2), self.assertLogs("django.tasks", "ERROR"):
+            for _ in range(8):
+                tasks.fail.enqueue("x" * 200_000, 0)
+                work()
+        self.assertEqual(len(Queue(member, NAME).dead_letters()), 2)
+
+    def test_result_counts_after_the_lease_if_nobody_has_taken_the_job(self):
+        result = tasks.echo.enqueue(1)
+        with receiving(signals.task_started, lambda _: expire_claims(member)):
+            work()
+        self.assertEqual((status(result), tasks.calls, Queue(member, NAME).length()), ("SUCCESSFUL", [1], 0))
+
     def test_stale_worker_cannot_store_a_result(self):
         result = tasks.echo.enqueue(1)
         runner = Runner(default_task_backend, "default")
-        successor = runner.tasks.queue.take()
-        seen = []
-
-        def lose_job(_):
-            seen.append(status(result))
-            expire_claims()
-            seen.append(status(result))
-            seen.append(successor.__enter__())
-
-        with receiving(signals.task_started, lose_job), self.assertRaises(JobLost), runner.tasks.queue.take() as job:
+        losing_job = receiving(signals.task_started, lambda _: steal(member, NAME))
+        with losing_job, self.assertRaises(JobLost), runner.tasks.queue.take() as job:
             runner.run(job)
-        self.assertEqual([*seen[:2], status(result)], ["RUNNING", "READY", "RUNNING"])
-        runner.run(seen[2])
-        successor.__exit__(None, None, None)
+        self.assertEqual(status(result), "RUNNING")
+
+        expire_claims(member)
+        self.assertEqual(status(result), "READY")
+        work()
         self.assertEqual((status(result), result.attempts), ("SUCCESSFUL", 2))
 
     def test_task_with_a_result_does_not_run_again(self):
-        tasks.echo.enqueue(1)
-        losing_job = receiving(signals.task_finished, lambda _: tasks.calls == [1] and expire_claims())
-        with losing_job, self.assertLogs("quorate", "ERROR"):
-            work()
-        self.assertEqual((tasks.calls, Queue(member, NAME).length()), ([1], 0))
+        for job, dead in ((tasks.echo, 0), (tasks.fail, 1)):
+            job.enqueue(*(["x", 1] if dead else [1]))
+            started = []
+            with receiving(signals.task_started, started.append), self.assertLogs():
+                with receiving(signals.task_finished, lambda _: steal(member, NAME)):
+                    work()
+                expire_claims(member)
+                work()
+            queue = Queue(member, NAME)
+            self.assertEqual((len(started), queue.length(), len(queue.dead_letters())), (1, 0, dead))
 
     def test_result_outlasts_a_brief_outage(self):
         result = tasks.echo.enqueue(1)
