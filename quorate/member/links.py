@@ -30,6 +30,7 @@ from quorate.transport_zmq.wire.client_answers import error_in, of_error
 from quorate.transport_zmq.wire.client_codec import HELLO
 
 from .errors import MemberClosed
+from .sharing.protocol import View
 
 if TYPE_CHECKING:
     from quorate.actors.supervision.supervisor import Request
@@ -62,6 +63,7 @@ class MemberLinks(RemoteLinks):
         has_failed: whether `failure` returns an error.
         delays: warns when another process that shares the member keeps this one waiting.
         silence: returns a description of the process that keeps calls from being answered, or ""; see `State.silence`.
+        was_ready: whether the member has been ready, in this process or by the report of an owner.
     """
 
     def __init__(self, forwarding: MemberConnections, machine: Any, failure: Callable[[], Exception | None]) -> None:
@@ -70,6 +72,7 @@ class MemberLinks(RemoteLinks):
         self.has_failed = False
         self.delays: Delays | None = None
         self.silence: Callable[[], str] = lambda: ""
+        self.was_ready = False
         self._failure = failure
         self._forwarding = forwarding
         self._own = forwarding.member
@@ -77,6 +80,8 @@ class MemberLinks(RemoteLinks):
         self._unapplied: deque[_Waiter] = deque()  # see `when_applied`
         self._alarm = Alarm(CHECK_INTERVAL_S, self._expire, self.loop)
         self._now_s = self.loop.now_s
+        self._leader: str | None = None
+        self._leader_lost_s = self._now_s()
         self.move(forwarding)
 
     def move(self, forwarding: MemberConnections) -> None:
@@ -85,11 +90,12 @@ class MemberLinks(RemoteLinks):
         forwarding.answered_index = max(forwarding.answered_index, self._forwarding.answered_index)
         self._forwarding = forwarding
         self._actor = forwarding.actor
-        self._leader = forwarding.actor.leader
+        self._set_leader(forwarding.actor.leader)
         # Only the owner has the node's mailbox and its client port.
         self._own_node = forwarding.actor if isinstance(forwarding, Forwarding) else None
         self._port = forwarding.port if isinstance(forwarding, Forwarding) else None
         self._actor.signals.role.add(self._follow_node)
+        self._actor.signals.role.add(self._follow_owner)
         self._actor.signals.down.add(self._note_failure)
         if self._unapplied:
             self._actor.signals.batch.add(self._follow_node)
@@ -121,6 +127,22 @@ class MemberLinks(RemoteLinks):
 
     def leader(self) -> str | None:
         return self._actor.leader
+
+    @property
+    def leaderless_s(self) -> float:
+        """For how long the member has been without a leader, across takeovers; 0 if it has one."""
+        return self._now_s() - self._leader_lost_s if self._leader is None else 0.0
+
+    async def until_leader(self, deadline: Deadline) -> None:
+        """Wait for a leader. Raise `Unavailable` once the member has been without one for the deadline's timeout."""
+        while self._leader is None:
+            if self.closed:
+                raise ClientClosed
+            left_s = min(deadline.left_s, deadline.timeout_s - self.leaderless_s)
+            if left_s <= 0:
+                advice = [obstacle] if (obstacle := self.obstacle()) else []
+                raise Unavailable("no leader was found", deadline.timeout_s, {}, *advice)
+            await self.wait(self.version, left_s)
 
     def obstacle(self) -> str:
         obstacle = self.silence()
@@ -244,8 +266,20 @@ class MemberLinks(RemoteLinks):
         if not self._unapplied:
             actor.signals.batch.discard(self._follow_node)
         if actor.leader != self._leader:
-            self._leader = actor.leader
+            self._set_leader(actor.leader)
             self._wake()
+
+    def _follow_owner(self) -> None:
+        """Learn what has happened before this process attached."""
+        report = self._actor
+        if isinstance(report, View):
+            self._leader_lost_s = min(self._leader_lost_s, self._now_s() - report.leaderless_s)
+            self.was_ready = self.was_ready or report.was_ready
+
+    def _set_leader(self, leader: str | None) -> None:
+        if self._leader is not None:
+            self._leader_lost_s = self._now_s()
+        self._leader = leader
 
     def end_session(self, session: int | None) -> None:
         leader = self._actor.leader

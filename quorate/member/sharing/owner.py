@@ -162,6 +162,8 @@ class Owner:
     def check(self, waited_s: float = 0.0) -> float:
         """Bring the readiness, the jobs and the attached processes up to date; return when to do so again."""
         self.readiness = Readiness(self.runtime.clock.now_ms(), self.runtime.state.why_not_ready())
+        if not self.readiness.why_not_ready:
+            self._core.links.was_ready = True
         for process in self.attached:
             process.candidate.silent_s += waited_s  # not by the clock, which would count the owner's own pauses
         self._look_for_schedules()
@@ -338,6 +340,8 @@ class Owner:
             parents=self.parents,
             is_paused=node.log.is_paused,
             cleared=node.cluster if node.is_cleared else 0,
+            leaderless_s=self._core.links.leaderless_s,
+            was_ready=self._core.links.was_ready,
         )
 
 

@@ -90,6 +90,7 @@ class View:
         leases_ticks, parents: see `Owner`.
         is_paused: whether commands wait while the node works on its whole state.
         cleared: the id of the node's cluster, if that is known to hold its bucket; see `Node.is_cleared`.
+        leaderless_s, was_ready: see `MemberLinks`.
     """
 
     edition: Sequence[Any] = ()
@@ -123,6 +124,8 @@ class View:
     parents: Sequence[int] = ()
     is_paused: bool = False
     cleared: int = 0
+    leaderless_s: float = 0.0
+    was_ready: bool = False
 
 
 class Receiver:
