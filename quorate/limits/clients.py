@@ -14,6 +14,7 @@ from quorate.client.store.calls import AsyncKeyValueCalls, KeyValueCalls
 from quorate.member.any_loop import AwaitingDispatcher, awaitable_calls
 from quorate.member.async_member import AsyncMember
 from quorate.member.dispatch import MemberDispatcher
+from quorate.member.fail_fast import FailFastCalls
 from quorate.member.member import Member
 
 AnyClient = KeyValueCalls | AsyncKeyValueCalls
@@ -42,16 +43,20 @@ def blocking_calls(client: AnyClient) -> AsyncKeyValueCalls:
     """Return a client's calls as coroutines that block instead of suspending."""
     if isinstance(client, AsyncMember):
         # The member runs on its own thread, so it answers even while the caller blocks the event loop.
-        return KeyValueCalls(MemberDispatcher(client._lifecycle))._async
+        return FailFastCalls(KeyValueCalls(MemberDispatcher(client._lifecycle))._async)
+    if isinstance(client, Member):
+        return FailFastCalls(client._async)
     assert isinstance(client, KeyValueCalls)
     return client._async
 
 
 async def asyncio_calls(client: AnyClient) -> AsyncKeyValueCalls:
     """Return a client's calls as coroutines for the running loop."""
+    if isinstance(client, AsyncMember):
+        return FailFastCalls(client)
+    if isinstance(client, Member):
+        return FailFastCalls(await awaitable_calls(client))
     if isinstance(client, AsyncKeyValueCalls):
         return client
-    if isinstance(client, Member):
-        return await awaitable_calls(client)
     core = client._async._dispatcher.shared().core
     return AsyncKeyValueCalls(AwaitingDispatcher(core), AsyncioLoop())

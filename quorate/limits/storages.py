@@ -59,7 +59,8 @@ class Storage(_BaseStorage, blocking.Storage, blocking.MovingWindowSupport, bloc
         wrap_exceptions: raise `limits.errors.StorageError` in place of a `QuorateError`.
         client: a `Member`, `AsyncMember` or `Client`. The storage neither starts nor closes it.
         token: for the endpoints in the URI, as in `Client`.
-        timeout: for each call, in seconds, at most 60.
+        timeout: for each call, in seconds, at most 60. Once a member has been without a leader for that long, its calls
+            fail at once.
 
     Raises:
         limits.errors.ConfigurationError: an option is unknown or invalid, or no cluster was given.

@@ -226,9 +226,10 @@ def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp
     [
         ({"location": "redis://:hunter2@localhost"}, "a name, not an address"),
         ({"location": ["localhost"]}, "a name, not an address"),
-        ({"PASSWORD": "hunter2"}, "are LOCAL_READS and CALL_TIMEOUT; remove PASSWORD"),
+        ({"PASSWORD": "hunter2"}, "are LOCAL_READS, CALL_TIMEOUT, IGNORE_EXCEPTIONS; remove PASSWORD"),
         ({"MAX_ENTRIES": 10}, "eviction budget"),
         ({"LOCAL_READS": "false"}, "True or False"),
+        ({"IGNORE_EXCEPTIONS": "false"}, "IGNORE_EXCEPTIONS must be True or False"),
         ({"CALL_TIMEOUT": None}, "positive number"),
     ],
 )

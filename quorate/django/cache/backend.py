@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -17,11 +18,12 @@ from quorate.actors.runtime.loop import run
 from quorate.client.store.updates import read_session
 from quorate.django.process import get_member
 
-from . import entries, sessions, writes
+from . import entries, outages, sessions, writes
 from .options import Options, parse_options
 
 if TYPE_CHECKING:
     from quorate.client.store.calls import AsyncKeyValueCalls
+    from quorate.member.fail_fast import FailFastCalls
 
 # Keys expire only through the log, so without a bound, a member that is cut off would serve them for ever.
 MAX_STALENESS_S = 5.0  # longer than an election, during which nothing changes anyway
@@ -40,7 +42,11 @@ class Cache(BaseCache):
     that way.
 
     A call that gets no answer within the option `CALL_TIMEOUT`, 10 seconds by default, raises `Unavailable`. If it may
-    still take effect, it raises `OutcomeUnknown` instead.
+    still take effect, it raises `OutcomeUnknown` instead. Once the member has been without a leader for that long,
+    calls fail at once.
+
+    With the option `IGNORE_EXCEPTIONS`, such a read is a miss, and such a write is dropped. A call still raises if that
+    would end a session or undo a logout.
     """
 
     def __init__(self, location: str, params: dict[str, Any]) -> None:
@@ -60,9 +66,7 @@ class Cache(BaseCache):
         try:
             data = self._read(key, version)
         except Exception as error:
-            if sessions.is_only_copy(key):
-                return sessions.fail_read(key, error)
-            raise
+            return self._fail_get(key, default, error)
         return default if data is None else entries.decode(data)
 
     async def aget(self, key: Any, default: Any = None, version: int | None = None) -> Any:
@@ -70,37 +74,40 @@ class Cache(BaseCache):
         try:
             data = await self._aread(key, version)
         except Exception as error:
-            if sessions.is_only_copy(key):
-                return sessions.fail_read(key, error)
-            raise
+            return self._fail_get(key, default, error)
         return default if data is None else entries.decode(data)
 
     def has_key(self, key: Any, version: int | None = None) -> bool:
-        return self._read(key, version) is not None
+        with self._ignoring_outage(outages.misses, [key]):
+            return self._read(key, version) is not None
+        return False
 
     async def ahas_key(self, key: Any, version: int | None = None) -> bool:
-        return await self._aread(key, version) is not None
+        with self._ignoring_outage(outages.misses, [key]):
+            return await self._aread(key, version) is not None
+        return False
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
         found: dict[Any, bytes | None] = {}
         for batch in _batches(keys):
-            remote = []
-            for key in batch:
-                read_locally = self._local_reader(key)
-                if read_locally is None:
-                    remote.append(key)
-                else:
-                    found[key] = read_locally(self._key(key, version))
-            if remote:
-                found.update(self._read_together(remote, version))
+            with self._ignoring_outage(outages.misses, batch):
+                found.update(self._read_many(batch, version))
         return _decoded(found)
 
     async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
         found: dict[Any, bytes | None] = {}
         for batch in _batches(keys):
-            values = await asyncio.gather(*(self._aread(key, version) for key in batch))
-            found.update(zip(batch, values, strict=True))
+            with self._ignoring_outage(outages.misses, batch):
+                values = await asyncio.gather(*(self._aread(key, version) for key in batch))
+                found.update(zip(batch, values, strict=True))
         return _decoded(found)
+
+    def _fail_get(self, key: Any, default: Any, error: Exception) -> Any:
+        if sessions.is_only_copy(key):
+            return sessions.fail_read(key, error)
+        with self._ignoring_outage(outages.misses):
+            raise error
+        return default
 
     def _read(self, key: Any, version: int | None) -> bytes | None:
         read_locally = self._local_reader(key)
@@ -108,7 +115,7 @@ class Cache(BaseCache):
             return read_locally(self._key(key, version))
         if sessions.is_only_copy(key):
             return run(read_session(_blocking(), self._key(key, version), self._timeout_s))
-        return get_member().get(self._key(key, version), self._timeout_s)
+        return run(_blocking().get(self._key(key, version), self._timeout_s))
 
     async def _aread(self, key: Any, version: int | None) -> bytes | None:
         read_locally = self._local_reader(key)
@@ -119,10 +126,21 @@ class Cache(BaseCache):
             return await read_session(calls, self._key(key, version), self._timeout_s)
         return await calls.get(self._key(key, version), self._timeout_s)
 
-    def _read_together(self, keys: list[Any], version: int | None) -> dict[Any, bytes | None]:
+    def _read_many(self, keys: list[Any], version: int | None) -> dict[Any, bytes | None]:
+        found: dict[Any, bytes | None] = {}
+        remote = []
+        for key in keys:
+            read_locally = self._local_reader(key)
+            if read_locally is None:
+                remote.append(key)
+            else:
+                found[key] = read_locally(self._key(key, version))
+        if not remote:
+            return found
+        left_s = run(_blocking().until_leader(self._timeout_s))
         with get_member().pipeline() as pipeline:
-            futures = {key: pipeline.get(self._key(key, version), self._timeout_s) for key in keys}
-        return {key: future.get() for key, future in futures.items()}
+            futures = {key: pipeline.get(self._key(key, version), left_s) for key in remote}
+        return found | {key: future.get() for key, future in futures.items()}
 
     def _local_reader(self, key: Any) -> Callable[[bytes], bytes | None] | None:
         """Return a function that reads this key locally, or None if the read must go to the cluster.
@@ -155,18 +173,16 @@ class Cache(BaseCache):
         return await self._set_many(await _awaitable(), encoded, timeout, version)
 
     def add(self, key: Any, value: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        data = _storable(key, value)
-        return run(writes.add(_blocking(), self._key(key, version), data, self._ttl(timeout), self._timeout_s))
+        return run(self._add(_blocking(), key, _storable(key, value), timeout, version))
 
     async def aadd(self, key: Any, value: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        data = await _astorable(key, value)
-        return await writes.add(await _awaitable(), self._key(key, version), data, self._ttl(timeout), self._timeout_s)
+        return await self._add(await _awaitable(), key, await _astorable(key, value), timeout, version)
 
     def touch(self, key: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        return run(writes.touch(_blocking(), self._key(key, version), self._ttl(timeout), self._timeout_s))
+        return run(self._touch(_blocking(), key, timeout, version))
 
     async def atouch(self, key: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        return await writes.touch(await _awaitable(), self._key(key, version), self._ttl(timeout), self._timeout_s)
+        return await self._touch(await _awaitable(), key, timeout, version)
 
     def incr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
         return run(self._incr(_blocking(), key, delta, version))
@@ -175,10 +191,10 @@ class Cache(BaseCache):
         return await self._incr(await _awaitable(), key, delta, version)
 
     def delete(self, key: Any, version: int | None = None) -> bool:
-        return run(writes.delete(_blocking(), self._key(key, version), self._timeout_s))
+        return run(self._delete(_blocking(), key, version))
 
     async def adelete(self, key: Any, version: int | None = None) -> bool:
-        return await writes.delete(await _awaitable(), self._key(key, version), self._timeout_s)
+        return await self._delete(await _awaitable(), key, version)
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         run(self._delete_many(_blocking(), keys, version))
@@ -198,30 +214,76 @@ class Cache(BaseCache):
     async def _set_many(
         self, calls: AsyncKeyValueCalls, encoded: _Encoded, timeout: Timeout, version: int | None
     ) -> list[Any]:
-        """Store the values, and return the keys of those that are too large.
+        """Store the values, and return the keys of those that may not have been stored.
 
-        Those keys are deleted, since the cache would otherwise keep serving their previous values.
+        The key of a value that is too large is deleted, or the cache would keep serving its previous value.
         """
+        keys = [key for key, _ in encoded]
         changes = {self._key(key, version): data for key, data in encoded}
-        await writes.apply(calls, changes, self._ttl(timeout), self._timeout_s)
-        return [key for key, data in encoded if data is None]
+        with self._ignoring_outage(outages.lost_writes, keys):
+            await writes.apply(calls, changes, self._ttl(timeout), self._timeout_s)
+            return [key for key, data in encoded if data is None]
+        return keys
 
-    async def _incr(self, calls: AsyncKeyValueCalls, key: Any, delta: int, version: int | None) -> int:
-        try:
-            total = await calls.incr(self._key(key, version), delta, create=False, timeout=self._timeout_s)
-        except NotANumber:
-            raise TypeError(f"the cached value of {key!r} is not a 64-bit integer") from None
-        if total is None:
-            raise ValueError(f"the key {key!r} is not in the cache; create it with add({key!r}, 0)")
-        return total
+    async def _add(
+        self, calls: AsyncKeyValueCalls, key: Any, data: bytes | None, timeout: Timeout, version: int | None
+    ) -> bool:
+        with self._ignoring_outage(outages.lost_writes, [key]):
+            return await writes.add(calls, self._key(key, version), data, self._ttl(timeout), self._timeout_s)
+        return False  # so that nobody holds a lock that is built on `add`
+
+    async def _touch(self, calls: AsyncKeyValueCalls, key: Any, timeout: Timeout, version: int | None) -> bool:
+        with self._ignoring_outage(outages.lost_writes, [key]):
+            return await writes.touch(calls, self._key(key, version), self._ttl(timeout), self._timeout_s)
+        return False
+
+    async def _incr(self, calls: AsyncKeyValueCalls, key: Any, delta: int, version: int | None) -> Any:
+        with self._ignoring_outage(outages.lost_writes, [key]):
+            try:
+                total = await calls.incr(self._key(key, version), delta, create=False, timeout=self._timeout_s)
+            except NotANumber:
+                raise TypeError(f"the cached value of {key!r} is not a 64-bit integer") from None
+            if total is None:
+                raise ValueError(f"the key {key!r} is not in the cache; create it with add({key!r}, 0)")
+            return total
+        return None  # as with django-redis; any number would let a rate limit admit everyone
+
+    async def _delete(self, calls: AsyncKeyValueCalls, key: Any, version: int | None) -> bool:
+        with self._ignoring_outage(outages.lost_writes, [key], must_raise=sessions.is_session):
+            return await writes.delete(calls, self._key(key, version), self._timeout_s)
+        return False
 
     async def _delete_many(self, calls: AsyncKeyValueCalls, keys: Iterable[Any], version: int | None) -> None:
+        keys = list(keys)
         changes = {self._key(key, version): None for key in keys}
-        await writes.apply(calls, changes, None, self._timeout_s)
+        with self._ignoring_outage(outages.lost_writes, keys, must_raise=sessions.is_session):
+            await writes.apply(calls, changes, None, self._timeout_s)
 
     async def _clear(self, calls: AsyncKeyValueCalls) -> None:
-        await calls.delete_prefix(self._root, self._timeout_s)
-        await calls.delete_prefix(self._session_root, self._timeout_s)
+        with self._ignoring_outage(outages.lost_writes):
+            await calls.delete_prefix(self._root, self._timeout_s)
+            await calls.delete_prefix(self._session_root, self._timeout_s)
+
+    # Outages
+
+    @contextmanager
+    def _ignoring_outage(
+        self,
+        ignored: outages.Ignored,
+        keys: Iterable[Any] = (),
+        must_raise: Callable[[Any], bool] = sessions.is_only_copy,
+    ) -> Iterator[None]:
+        """With `IGNORE_EXCEPTIONS`, count and suppress an outage's error, unless a call for one of the keys must raise.
+
+        A miss would log out the user of a session that is only here. A session of either engine whose deletion was
+        dropped would be back after the outage.
+        """
+        try:
+            yield
+        except outages.OUTAGES as error:
+            if not self.options.ignores_outages or any(map(must_raise, keys)):
+                raise
+            ignored.add(error)
 
     # Keys and timeouts
 
@@ -250,14 +312,17 @@ class Cache(BaseCache):
         return self.options.call_timeout_s
 
 
-def _blocking() -> AsyncKeyValueCalls:
-    return get_member()._async
+def _blocking() -> FailFastCalls:
+    from quorate.member.fail_fast import FailFastCalls  # imports gevent, which a system check should not pay for
+
+    return FailFastCalls(get_member()._async)
 
 
-async def _awaitable() -> AsyncKeyValueCalls:
-    from quorate.member.any_loop import awaitable_calls  # imports gevent, which a system check should not pay for
+async def _awaitable() -> FailFastCalls:
+    from quorate.member.any_loop import awaitable_calls
+    from quorate.member.fail_fast import FailFastCalls
 
-    return await awaitable_calls(get_member())
+    return FailFastCalls(await awaitable_calls(get_member()))
 
 
 def _storable(key: Any, value: Any) -> bytes | None:

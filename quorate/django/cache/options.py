@@ -12,6 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 CALL_TIMEOUT_S = 10.0  # outlasts two elections, so that the loss of a leader fails no request
 
+_KNOWN = ("LOCAL_READS", "CALL_TIMEOUT", "IGNORE_EXCEPTIONS")
 _NAME = re.compile(r"[A-Za-z0-9_.-]{0,64}")
 
 
@@ -22,6 +23,7 @@ class Options:
     location: str
     local_reads: bool
     call_timeout_s: float
+    ignores_outages: bool
 
 
 def parse_options(location: object, given: Mapping[str, Any]) -> Options:
@@ -34,16 +36,25 @@ def parse_options(location: object, given: Mapping[str, Any]) -> Options:
             "the LOCATION of a Quorate cache is a name, not an address; remove it, or use up to 64 letters, digits, "
             "dots, hyphens and underscores"
         )
-    unknown = sorted(given.keys() - {"LOCAL_READS", "CALL_TIMEOUT"})
+    unknown = sorted(given.keys() - _KNOWN)
     if unknown:
         hint = ". The cluster's eviction budget limits its size" if "MAX_ENTRIES" in unknown else ""
         raise ImproperlyConfigured(
-            f"the OPTIONS of a Quorate cache are LOCAL_READS and CALL_TIMEOUT; remove {', '.join(unknown)}{hint}"
+            f"the OPTIONS of a Quorate cache are {', '.join(_KNOWN)}; remove {', '.join(unknown)}{hint}"
         )
-    local_reads = given.get("LOCAL_READS", False)
-    if not isinstance(local_reads, bool):
-        raise ImproperlyConfigured("the cache option LOCAL_READS must be True or False")
     call_timeout_s = given.get("CALL_TIMEOUT", CALL_TIMEOUT_S)
     if type(call_timeout_s) not in (int, float) or not 0 < call_timeout_s < math.inf:
         raise ImproperlyConfigured("the cache option CALL_TIMEOUT must be a positive number of seconds")
-    return Options(location, local_reads, call_timeout_s)
+    return Options(
+        location,
+        local_reads=_flag(given, "LOCAL_READS"),
+        call_timeout_s=call_timeout_s,
+        ignores_outages=_flag(given, "IGNORE_EXCEPTIONS"),
+    )
+
+
+def _flag(given: Mapping[str, Any], name: str) -> bool:
+    value = given.get(name, False)
+    if not isinstance(value, bool):
+        raise ImproperlyConfigured(f"the cache option {name} must be True or False")
+    return value

@@ -62,6 +62,11 @@ class _GuestLinks(MemberLinks):
                 raise Unavailable(_NO_MEMBER, round(waited_s, 1), self.search.attempts, self.advice)
             await self.wait(self.version, deadline.left_s)
 
+    async def until_leader(self, deadline: Deadline) -> None:
+        since_loss = Deadline(deadline.timeout_s, self._now_s() - self.leaderless_s, self._now_s)
+        await self.until_attached(since_loss)
+        await super().until_leader(deadline)
+
     async def about(self, deadline: Deadline) -> About:
         await self.until_attached(deadline)
         return await super().about(deadline)
