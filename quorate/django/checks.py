@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import os
-import re
 
 from django.conf import settings
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.urls import NoReverseMatch, reverse
 from django.utils.module_loading import autodiscover_modules
 
 from .roles import Role, chosen, current
@@ -52,21 +50,6 @@ def check_deployment(**_: object) -> list[checks.CheckMessage]:
         message = "Quorate is in dev mode, where each host has a separate state"
         return [checks.Warning(message, hint=CLUSTER_REMEDY, id="quorate.W002")]
     return []
-
-
-def check_probes(**_: object) -> list[checks.CheckMessage]:
-    """Report probes that are redirected to HTTPS. Kubernetes and `curl --fail` take a redirect for a success."""
-    if not settings.SECURE_SSL_REDIRECT or not getattr(settings, "ROOT_URLCONF", None):
-        return []
-    try:
-        paths = [reverse(f"quorate:{name}").lstrip("/") for name in ("livez", "readyz")]
-    except NoReverseMatch:
-        return []
-    if all(any(re.search(exempt, path) for exempt in settings.SECURE_REDIRECT_EXEMPT) for path in paths):
-        return []
-    problem = "SECURE_SSL_REDIRECT redirects Quorate's probes, so a deploy may not wait until a host is ready"
-    patterns = [f"^{re.escape(path)}$" for path in paths]
-    return [checks.Warning(problem, hint=f"Add {patterns} to SECURE_REDIRECT_EXEMPT.", id="quorate.W003")]
 
 
 def check_schedules(**_: object) -> list[checks.CheckMessage]:

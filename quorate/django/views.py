@@ -1,46 +1,55 @@
-"""Views for liveness, readiness and metrics. They need no login, no session and no database."""
+"""Views for liveness, readiness and metrics. Anyone may reach the first two, so those name no address and no data."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import logging
+from functools import lru_cache
 from http import HTTPStatus
 
-from django.db import connections
 from django.http import HttpRequest, HttpResponse
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
 
+from .needs import outlasts_outage
 from .process import get_member
-
-View = Callable[[HttpRequest], HttpResponse]
 
 TEXT = "text/plain; charset=utf-8"
 PROMETHEUS_TEXT = "text/plain; version=0.0.4; charset=utf-8"
 
-
-def _probe(view: View) -> View:
-    view.login_required = False  # type: ignore[attr-defined]  # for LoginRequiredMiddleware
-    # Like `non_atomic_requests` for every alias: an outage of a database must not restart all replicas.
-    view._non_atomic_requests = connections  # type: ignore[attr-defined]
-    return never_cache(require_safe(view))
+_FAILED = "the member has failed; see its log"
+_NOT_READY = "the member is not ready; see its log"
 
 
-@_probe
+@never_cache
+@require_safe
 def livez(request: HttpRequest) -> HttpResponse:
     """Answer 200 unless the member has failed, and needs a restart."""
-    return _verdict(_failure())
+    return _verdict(None if get_member().failure is None else _FAILED)
 
 
-@_probe
+@never_cache
+@require_safe
 def readyz(request: HttpRequest) -> HttpResponse:
-    """Answer 200 if the member knows a leader and has caught up; otherwise 503, with the reason."""
-    reason = get_member().why_not_ready  # first, or it could describe a failure that the next line has missed
-    return _verdict(_failure() or reason)
+    """Answer 200 if the member is ready, or the site can do without it; otherwise 503, and log the reason."""
+    member = get_member()
+    reason = member.why_not_ready  # first, or it could describe a failure that the next line has missed
+    if member.failure is not None:
+        return _verdict(_FAILED)
+    if why_no_work := member._lifecycle.why_no_work:
+        return _verdict(why_no_work)
+    if reason is not None and outlasts_outage(member):
+        reason = None
+    _log_change(reason)
+    return _verdict(None if reason is None else _NOT_READY)
 
 
-@_probe
+@never_cache
+@require_safe
 def metrics(request: HttpRequest) -> HttpResponse:
-    """Answer with the member's metrics for Prometheus, whichever of the host's workers gets the request."""
+    """Answer with the member's metrics for Prometheus, whichever of the host's workers gets the request.
+
+    They name the members and the queues, so a project that routes to this view must keep the public from it.
+    """
     from quorate.member.metrics import scrape
 
     text = scrape(get_member()._lifecycle.current())
@@ -49,12 +58,10 @@ def metrics(request: HttpRequest) -> HttpResponse:
     return HttpResponse(text, content_type=PROMETHEUS_TEXT)
 
 
-def _failure() -> str | None:
-    """Return a message if the member has failed.
-
-    It omits the cause, since the views need no login, and a machine's exception may quote its data.
-    """
-    return None if get_member().failure is None else "the member has failed; see its log"
+@lru_cache(maxsize=1)  # so a reason is not logged again until it has changed
+def _log_change(reason: str | None) -> None:
+    if reason is not None:
+        logging.getLogger("quorate.django").warning("this server is not ready: %s", reason)
 
 
 def _verdict(problem: str | None) -> HttpResponse:

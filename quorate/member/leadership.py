@@ -236,6 +236,11 @@ class BaseJobs:
         return self._watch.granted() is not None
 
     @property
+    def has_declarations(self) -> bool:
+        """Whether the program has declared a leader-only job or a schedule."""
+        return bool(self._jobs) or self._new_runner is not None
+
+    @property
     def is_willing(self) -> bool:
         """Whether this process has jobs, and would run them."""
         return bool(self._jobs) and not self._watch.is_closed and not self.is_retired

@@ -168,23 +168,6 @@ def test_missing_tasks_framework_is_explained(project, command):
     assert "Traceback" not in output
 
 
-def test_check_finds_redirected_probes_and_its_hint_works(project):
-    add_shop(project)
-    project.configure("SECURE_SSL_REDIRECT = True")
-    patterns = ["^quorate/livez$", "^quorate/readyz$"]
-    assert f"Add {patterns} to SECURE_REDIRECT_EXEMPT" in project.manage("check")
-
-    project.configure(f"SECURE_REDIRECT_EXEMPT = {patterns}")
-
-    project.shell("""
-        from django.core.checks import run_checks
-        from django.test import Client
-
-        assert not run_checks(tags=["quorate"])
-        assert Client(SERVER_NAME="127.0.0.1").get("/quorate/livez").status_code == 200
-    """)
-
-
 def test_deployment_check_finds_an_invalid_schedule(project):
     add_shop(project)
     project.append("shop/schedules.py", "from quorate.django import member")

@@ -3,9 +3,10 @@
 import re
 import shutil
 
+import httpx
 import pytest
 
-from tests.support.daemons import CHECKOUT
+from tests.support.daemons import CHECKOUT, free_ports
 
 EXAMPLE = CHECKOUT / "examples/django_shop"
 
@@ -32,7 +33,8 @@ def test_order_is_confirmed_under_runserver(example):
     example.manage("migrate")
     account = ("--username", "ann", "--email", "ann@example.com")
     example.manage("createsuperuser", "--no-input", *account, DJANGO_SUPERUSER_PASSWORD="secret")
-    server = example.start("manage.py runserver --noreload {port}")
+    http = f"127.0.0.1:{free_ports(1)[0]}"
+    server = example.start("manage.py runserver --noreload {port}", QUORATE_HTTP=http)
 
     def submit(path, **form):
         (token,) = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', server.get(path).text)
@@ -42,4 +44,4 @@ def test_order_is_confirmed_under_runserver(example):
     submit("/", item="tea")
 
     server.until(lambda: "Your tea is on its way." in server.log, "for the email")
-    server.until(lambda: "start_day" in server.get("/quorate/metrics").text, "for the schedule")
+    server.until(lambda: "start_day" in httpx.get(f"http://{http}/metrics", trust_env=False).text, "for the schedule")

@@ -128,6 +128,16 @@ def test_dev_shell_shares_the_state_with_and_without_runserver(project):
     assert "quorate" not in untracked
 
 
+METRICS = """
+    from django.contrib.auth.decorators import login_not_required
+    from django.db.transaction import non_atomic_requests
+
+    from quorate.django.views import metrics
+
+    urlpatterns += [path("quorate/metrics", non_atomic_requests(login_not_required(metrics)))]
+"""
+
+
 def test_server_is_live_but_not_ready_while_its_peers_and_its_database_are_down(project):
     project.configure("""
         DEBUG = False
@@ -135,6 +145,7 @@ def test_server_is_live_but_not_ready_while_its_peers_and_its_database_are_down(
         MIDDLEWARE += ["django.contrib.auth.middleware.LoginRequiredMiddleware"]
         import logging; logging.basicConfig()
     """)
+    project.append("mysite/urls.py", METRICS)
     variables = production(project, members=3)
     owner = project.start(GUNICORN, **variables)
     assert owner.get("/quorate/livez").status_code == 200

@@ -67,6 +67,7 @@ ADD_CUSTOMERS = f"""from django.contrib.auth.hashers import make_password
 # What each release appends to the files of the one before.
 FIRST_RELEASE = {
     "config/settings.py": SETTINGS,
+    "config/urls.py": 'from quorate.django.views import metrics\nurlpatterns += [path("quorate/metrics", metrics)]\n',
     "shop/mail.py": MAIL,
     "shop/migrations/0002_customers.py": MIGRATION.format(after="0001_initial", code=ADD_CUSTOMERS, operation=""),
 }
