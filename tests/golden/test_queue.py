@@ -1,6 +1,7 @@
 """The keys of a work queue, format 1. `queue_1.json` lists each key, its value as Latin-1 and its TTL.
 
 `queue_level_7.json` has the store's commands for queues, each with its result, and the keys that they leave.
+`queue_level_8.json` has what that level changes.
 """
 
 import json
@@ -12,6 +13,7 @@ from pathlib import Path
 
 from quorate import LocalCluster, Queue
 from quorate.queues import stored
+from quorate.queues.claims import Tally
 from quorate.raft.machines import kv_queue_commands as commands
 from quorate.raft.machines.kv import KeyValue
 from tests.support.local_fixtures import cluster, nothing_left_behind, time_lapse
@@ -96,3 +98,23 @@ def run_level_7_commands():
 
 def test_commands_have_their_golden_encodings_and_effects():
     assert run_level_7_commands() == json.loads(GOLDEN.with_name("queue_level_7.json").read_text())
+
+
+def run_late_reports():
+    """Return the result of reports that arrive after their leases, and the keys that they leave."""
+    store = KeyValue()
+    store.__quorate_level__(8)
+    store.__quorate_time__(1, 0, 0)
+    ids = store.apply(commands.add(b"q", 1000, 7, [(0, b"", b"value", 0, b"")] * 3)).value
+    store.apply(commands.exchange(b"q", commands.Exchange(2000, 1, 500, 3, 3, False, [])))
+    store.pass_time(501)
+    tally = Tally(failures=2, cutoffs=1).encode()
+    states = (commands.RUNNING, commands.FINISHED, commands.RETRY)
+    reports = [commands.Report(id, 1, state, 1, tally) for id, state in zip(ids, states, strict=True)]
+    result = store.apply(commands.exchange(b"q", commands.Exchange(3000, 2, 700, 3, 0, False, reports)))
+    keys = [[key.decode(), value.decode().strip()] for key, value in store.items()]
+    return {"result": store.encode_result(result).hex(), "keys": keys}
+
+
+def test_late_reports_have_their_golden_effects_at_level_8():
+    assert run_late_reports() == json.loads(GOLDEN.with_name("queue_level_8.json").read_text())
