@@ -131,8 +131,18 @@ class Schedule:
             return max(planned.next_ms, self.timetable.latest(now_ms))  # of several that are due, only the latest runs
         return planned.next_ms
 
+    def max_pause_s(self, claim: Progress) -> float:
+        """Return how long the claimed tick may wait for its next attempt, since later ticks wait for it.
+
+        If all of those will run, it may take a whole interval. Otherwise it must be over before the next one is due.
+        """
+        following_ms = self.timetable.after(claim.next_ms)
+        if self._missed == "all":
+            return (following_ms - claim.next_ms) / 1000
+        return max(0, following_ms - self._wall_ms()) / 2 / 1000
+
     def finished(self, claim: Progress, *, has_failed: bool) -> Progress:
-        """Return the progress after the claimed tick. A failed tick is finished too, so that later ones can run."""
+        """Return the progress after the claimed tick. One that is given up has failed, and lets later ones run."""
         timetable = self.timetable
         now_ms = self._wall_ms()
         since_ms = claim.next_ms
@@ -145,6 +155,8 @@ class Schedule:
             last_ms=claim.next_ms,
             has_failed=has_failed,
             succeeded_ms=claim.succeeded_ms if has_failed else now_ms,
+            failed_ms=claim.next_ms if has_failed else claim.failed_ms,
+            failures=claim.failures + has_failed,
         )
 
     def describe(self, progress: Progress) -> str:

@@ -17,7 +17,7 @@ PREFIX = b"quorate/schedules/"
 MAX_SCHEDULES = kv_ranges.MAX_LIMIT
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _END_MS = 10**14  # in the year 5138
-_OPTIONAL = ("succeeded_ms", "holder", "attempts", "cut_offs")
+_OPTIONAL = ("succeeded_ms", "holder", "attempts", "cut_offs", "failed_ms", "failures")
 
 
 class Progress(NamedTuple):
@@ -29,10 +29,11 @@ class Progress(NamedTuple):
         token: the shared token when that tick was claimed.
         has_begun: whether that tick has begun, so that it must run again unless it finishes or is given up.
         is_running: whether its function may still be running.
-        last_ms, has_failed: the last tick that has finished, or 0, and whether it raised or was given up.
+        last_ms, has_failed: the last tick that has finished, or 0, and whether it was given up.
         succeeded_ms: when a tick last returned without an error, or 0. Values of 0.3 lack this field and the next.
         holder: identifies the latest claim of the tick that has begun.
         attempts, cut_offs: how many of its claims count against it, and how many were given back.
+        failed_ms, failures: the last tick that was given up, or 0, and how many have been. Values of 0.4 lack these.
     """
 
     when: str
@@ -46,6 +47,8 @@ class Progress(NamedTuple):
     holder: str = ""
     attempts: int = 0
     cut_offs: int = 0
+    failed_ms: int = 0
+    failures: int = 0
 
     def encode(self) -> bytes:
         fields = {name: value for name, value in self._asdict().items() if value or name not in _OPTIONAL}
@@ -58,7 +61,8 @@ class Progress(NamedTuple):
             fields = json.loads(value or b"")
             found = cls(**{name: fields[name] for name in cls._fields if name not in _OPTIONAL or name in fields})
             if list(map(type, found)) == list(map(type, cls("", 0))) and found.when.isprintable():
-                numbers = found.next_ms, found.last_ms, found.succeeded_ms, found.attempts, found.cut_offs
+                times = found.next_ms, found.last_ms, found.succeeded_ms, found.failed_ms
+                numbers = *times, found.attempts, found.cut_offs, found.failures
                 return found if min(numbers) >= 0 and max(numbers) < _END_MS else None
         return None
 
@@ -88,6 +92,8 @@ def schedules_in(store: KeyValue) -> list[dict[str, Any]]:
             "next": as_datetime(progress.next_ms).isoformat(),
             "running": progress.is_running,
             "succeeded": as_datetime(progress.succeeded_ms).isoformat() if progress.succeeded_ms else None,
+            "failures": progress.failures,
+            "last_failed": as_datetime(progress.failed_ms).isoformat() if progress.failed_ms else None,
         }
         for name, progress in progress_in(store).items()
     ]

@@ -182,10 +182,10 @@ class Crons(Workload):
         self.make_due()
         return self.expect_call(program)
 
-    def finish_tick(self, call, error=None, after_s=0):
-        call.end(error)
+    def finish_tick(self, call, after_s=0):
+        call.end()
         self.expect("a record", lambda: self.progress.last_ms == 1000 * call.tick.at.timestamp(), after_s)
-        require(self.progress.has_failed == bool(error), f"a tick with the error {error!r} leaves {self.progress}")
+        require(not self.progress.has_failed, f"a tick that has returned leaves {self.progress}")
         require(not self.stored(CLAIMS), "a claim outlasts its tick")
         self.run(PROMPT_S)
 

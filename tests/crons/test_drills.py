@@ -52,14 +52,27 @@ def _resume(crons, program, attempt=1):
 def test_undisturbed_tick_costs_two_writes(seed):
     with scheduling(seed) as (crons, program):
         program.jobs.use_asyncio()
-        for error in (None, RuntimeError()):
-            with crons.sending(progress=2, offer=0, token=0, lease=0, get=0):
-                call = crons.begin_tick(program)
-                crons.stay_quiet(1.1, readings=4)
-                crons.finish_tick(call, error)
-            require(call.tick.lost, "a tick that is over is not lost")
-            crons.stay_quiet(4, readings=4)
-        crons.expect_lines("raised RuntimeError")
+        with crons.sending(progress=2, offer=0, token=0, lease=0, get=0):
+            call = crons.begin_tick(program)
+            crons.stay_quiet(1.1, readings=4)
+            crons.finish_tick(call)
+        require(call.tick.lost, "a tick that is over is not lost")
+        crons.stay_quiet(4, readings=4)
+
+
+def test_tick_that_raises_runs_again_after_a_pause_until_it_is_given_up(seed):
+    with scheduling(seed) as (crons, program):
+        program.jobs.use_asyncio()
+        with crons.sending(progress=7, offer=0, token=0, get=0):
+            call = crons.begin_tick(program)
+            for attempt, pause_s in ((2, 2), (3, 4)):
+                call.end(RuntimeError())
+                call = crons.expect_call(program, pause_s, attempt=attempt)
+            call.end(RuntimeError())
+            crons.expect("a failure", lambda: crons.progress.has_failed, 1)
+        crons.stay_quiet(4, readings=6)
+        crons.expect_lines("raised RuntimeError", 3)
+        crons.expect_lines("giving up")
 
 
 def test_schedule_may_be_declared_late_but_not_twice_or_beyond_the_limit(seed):
@@ -505,14 +518,14 @@ def test_member_that_ends_without_a_stop_cancels_its_tick_at_once(seed):
         crons.write(CLAIMS + b"job", None)
 
 
-def test_thread_pool_that_refuses_work_at_exit_does_not_finish_a_tick(seed):
-    """Thread pools refuse work before the stop begins, which does not finish a tick. Other errors do."""
+def test_thread_pool_that_refuses_work_at_exit_costs_no_attempt(seed):
+    """Thread pools refuse work before the stop begins, which costs no attempt. Other errors do."""
     with scheduling(seed) as (crons, program):
         with patch.object(runner, "threading", SimpleNamespace(_SHUTTING_DOWN=True)):
-            crons.finish_tick(crons.begin_tick(program), ValueError())
-            crons.begin_tick(program).end(RuntimeError())
-            crons.run(0.5)
+            crons.begin_tick(program).end(ValueError())
+            crons.expect_call(program, 2, attempt=2).end(RuntimeError())
+            crons.run(4.5)  # longer than the pause before the next attempt
             crons.stop(program)
         crons.run(1)
-        _resume(crons, program)
+        _resume(crons, program, attempt=2)
         crons.expect_lines("the job job raised", 2)

@@ -63,12 +63,12 @@ def test_schedule_that_fails_and_then_hangs_is_late_and_keeps_its_last_success(s
     @member.every(0.1)
     def prices(tick):
         starts_s.append(time.time())
-        if len(starts_s) == 2:
+        if 2 <= len(starts_s) <= 4:
             raise ConnectionError
-        if len(starts_s) == 3:
+        if len(starts_s) == 5:
             over.wait(T)
 
-    until(lambda: len(starts_s) == 3 and scrape(registry, "schedule")["prices"]["lateness_seconds"] > 0.3)
+    until(lambda: len(starts_s) == 5 and scrape(registry, "schedule")["prices"]["lateness_seconds"] > 0.3)
     found = scrape(registry, "schedule")
     over.set()
 

@@ -19,4 +19,22 @@ SCHEDULES = (
     _bug("a tick that was fenced off is done", "ticks/claim", "if not await self._may_have_been_fenced():", "if True:"),
     _bug("a lost tick is not fenced off", "ticks/scheduler", "board.token() + 1", "board.token()"),
     _bug("the leader takes a raised token back", "ticks/steward", "owner.has_jobs and found.token > token:", "False:"),
+    _bug(
+        "a tick that raises is dropped",
+        "ticks/claim",
+        "return self.progress._replace(is_running=False)",
+        "return self.schedule.finished(self.progress, has_failed=True)",
+    ),
+    _bug(
+        "a tick raises without using an attempt",
+        "ticks/claim",
+        "return self.progress._replace(is_running=False)",
+        "return self._refunded()._replace(is_running=False)",
+    ),
+    _bug("a tick that raises is retried at once", "ticks/claim", "await self._pause()", "pass"),
+    _bug("a tick's pauses cost the next tick", "schedule", "/ 2 / 1000", "/ 1000 + 1"),
+    _bug("raising in a stop uses a tick's attempt", "ticks/claim", "(self.is_stopping or self._is_o", "(self._is_o"),
+    _bug("an outage takes a tick from its process", "ticks/claim", "if not await self._regain():", "if True:"),
+    _bug("an outage uses a tick's attempt", "ticks/claim", " or self._was_regained or await self._regain()", ""),
+    _bug("a later tick hides a failed one", "schedule", "claim.failures + has_failed", "int(has_failed)"),
 )

@@ -1,6 +1,7 @@
 """Schedules in the workers, on hosts whose wall clocks differ and jump (contract H13).
 
-Some ticks ignore `lost`, and some write to a receiver that fences them and the leader-only jobs with one field.
+Some ticks raise, in one attempt or in all. Some ignore `lost`, and some write to a receiver that fences them and
+the leader-only jobs with one field.
 """
 
 from dataclasses import dataclass, field
@@ -25,6 +26,7 @@ START_MS = 1_800_000_000_000
 TTL_S = 2.5  # so that faults outlast it, and runs stay short
 GRACE_S = 0.5
 ATTEMPTS = 3
+PAUSES_S = (0.1, 0.2, 0.05)
 
 
 def declare(worker, wall_ms, functions, seconds, missed="one", grace=GRACE_S):
@@ -41,7 +43,7 @@ class Run:
     at_ms: int
     tick: object = field(repr=False)
     token: int | None = None  # if it has read one
-    finished_s: float | None = None  # unless it stopped early, or was fenced off
+    finished_s: float | None = None  # unless it raised, stopped early, or was fenced off
     returned_ms: int | None = None
     has_failed: bool = False
 
@@ -65,6 +67,7 @@ class Schedules(Workload):
         self._rare_share = rng.pick((0, 0, 0.5))  # of the workers, which declare the second schedule
         self._declared = {}
         self._given_up = set()
+        self._doomed = set()  # the ticks that raise in every further attempt
         self._ending_ms = None
         self._readings = set()  # each worker's latest due tick, whenever it has read its clock
         self._jumped_s = 0
@@ -73,7 +76,7 @@ class Schedules(Workload):
         self._leads = {}
         self._special = None  # what a step has the ticks of "common" do instead
         self._is_fenced = rng.happens(0.5)
-        service.enter_context(patch.object(claim, "TTL_S", TTL_S))
+        service.enter_context(patch.multiple(claim, TTL_S=TTL_S, PAUSES_S=PAUSES_S))
         log = SimpleNamespace(error=self._note_giving_up, warning=lambda *_: None)
         service.enter_context(patch.object(scheduler, "logger", log))
 
@@ -202,11 +205,13 @@ class Schedules(Workload):
         if run.token is not None and not self._write(run.token):
             service.seen["ticks that are fenced off"] += 1
             is_complete = False
-        run.finished_s = service.now_s() if is_complete else None
+        if not service.is_ending and rng.happens(0.05):
+            self._doomed.add((name, run.at_ms))
+        run.has_failed = (name, run.at_ms) in self._doomed or rng.happens(0.1)
+        run.finished_s = service.now_s() if is_complete and not run.has_failed else None
         run.returned_ms = self._wall_ms(worker.site)
         worker.reach("job")
-        if rng.happens(0.1):
-            run.has_failed = True
+        if run.has_failed:
             raise JobFailed
 
     # Checks
@@ -250,6 +255,19 @@ class Schedules(Workload):
             if skipped := owed.union(ticks if self._missed == "all" else ()) - ended:
                 raise InvariantError("H13", f"{name} never finished {sorted(skipped)}, with missed={self._missed}")
             self.service.seen["ticks skipped"] += len(set(ticks) - ended)
+            self._check_failures(name)
+
+    def _check_failures(self, name):
+        """The store shows each tick that it has got past, although no run has finished it."""
+        store = self.service.cluster.leader().machine.store
+        stored = Progress.decode(store.read(kv_commands.get(PREFIX + name.encode())).value)
+        if stored is None:
+            return
+        runs = [run for run in self._runs[name] if run.at_ms <= stored.last_ms]
+        failed = {run.at_ms for run in runs} - {run.at_ms for run in runs if run.finished_s}
+        given_up = {at_ms for each, at_ms in self._given_up if each == name}
+        if not len(failed) <= stored.failures <= len(given_up) or stored.failed_ms < max(failed, default=0):
+            raise InvariantError("H13", f"{name} has failed at {sorted(failed)}, but stores {stored}")
 
     def _check_start(self, run):
         service = self.service
@@ -276,8 +294,12 @@ class Schedules(Workload):
         if run.at_ms == before.at_ms:
             service.seen["ticks that run again"] += 1
             is_undisturbed = service.plan.is_gentle and service.buffer_bytes > 10_000 and before.worker.is_open
-            if before.finished_s and is_undisturbed and before.token is None and not before.has_failed:
+            if before.finished_s and is_undisturbed and before.token is None:
                 raise InvariantError("H13", f"{run} repeats {before} without a failure")
+            if before.has_failed:
+                service.seen["ticks that raise and run again"] += 1
+                if is_undisturbed and before.token is None and run.tick.attempt <= before.tick.attempt:
+                    raise InvariantError("H13", f"{before} has raised without using an attempt")
         elif before.worker is run.worker and (before.finished_s or 0) > self._jumped_s:
             self._check_policy(before, run)
 

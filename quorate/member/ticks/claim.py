@@ -6,20 +6,22 @@ import math
 from collections.abc import Callable
 from enum import Enum, auto
 
+from quorate.actors.errors import ResultNotKept, Unavailable
 from quorate.actors.log import logger
 from quorate.actors.runtime.loop import Stop
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
 from quorate.client.store.types import BaseLease, Item
 from quorate.member.leadership import MAX_SLEEP_S
 from quorate.member.schedule import Schedule
-from quorate.raft.errors import NoEffect, QuorateError
+from quorate.raft.errors import NoEffect, OutcomeUnknown, QuorateError
 from quorate.runtime.schedules import Progress
 
 from .board import REQUEST_S, RETRY_S, TOKEN, Board, SharedToken
 
 TTL_S = 10.0
 RETURN_S = 1.0  # how long a function that is cut off has to return, before another process may have its tick
-MAX_EXCUSES = 3  # a run that is lost to a newer token costs no attempt, until the tick has been cut off this often
+MAX_EXCUSES = 3  # a run that is lost to an outage or a newer token is free, until the tick has been cut off this often
+PAUSES_S = (2.0, 4.0, 1.0)  # after each attempt that raises; the last one only shows whether a stop follows
 
 
 class Ending(Enum):
@@ -59,6 +61,8 @@ class Claim:
         self._keepalive: LeaseKeepalive | None = None
         self._token: int | None = None  # once the function has read it
         self._is_outdated = False
+        self._era = board.calls._dispatcher.era
+        self._was_regained = False
         # Built now, because the board may have changed by the time that `run` begins.
         self._claiming = board.if_unchanged(schedule.key).if_absent(schedule.claim_key)
 
@@ -108,8 +112,7 @@ class Claim:
             if self.is_stopping:
                 self.ending = Ending.UNCALLED
             else:
-                call(self)
-                await self._supervise()
+                await self._attempt(call)
             outcome = await self._outcome()
             was_recorded = await self._replace(outcome, is_last=True)
             if not was_recorded:
@@ -145,6 +148,46 @@ class Claim:
         self.revision = held.revision
         return LeaseKeepalive(self._calls, BaseLease(held.lease, TTL_S), asked_s if outcome.succeeded else first_s)
 
+    async def _attempt(self, call: Callable[[Claim], object]) -> None:
+        stop_holding = self._loop.spawn(self._hold)
+        try:
+            call(self)
+            await self._supervise()
+            if self.ending is Ending.RAISED and not (self.is_stopping or await self._may_have_been_fenced()):
+                await self._pause()
+        finally:
+            stop_holding()
+
+    async def _hold(self) -> None:
+        """Regain the lease after each outage, so that no other process takes over a tick that is still running."""
+        while self._keepalive is not None:
+            await self._keepalive.wait_lost(None)
+            if not await self._regain():
+                return
+
+    async def _regain(self) -> bool:
+        """Renew a lease that has run out by this process's clock; return whether the store still had it.
+
+        It has after an outage, during which log time stands still. Nobody else can have had the tick then.
+        """
+        lapsed = self._keepalive
+        if lapsed is None or now_s() < lapsed.until_s:
+            return False
+        while not self._era.is_over:
+            asked_s = now_s()
+            try:
+                await self._calls.keep_alive(lapsed.lease.id, REQUEST_S)
+            except (OutcomeUnknown, ResultNotKept, Unavailable) as error:
+                await self._back_off(error)
+            except QuorateError:
+                break  # the lease has expired, or the member is closed
+            else:
+                lapsed.end()
+                self._keepalive = LeaseKeepalive(self._calls, lapsed.lease, asked_s, self._era)
+                self._was_regained = True
+                return True
+        return False
+
     async def _supervise(self) -> None:
         """Wait until the function has returned, or has ignored its cut-off."""
         loop = self._loop
@@ -166,6 +209,19 @@ class Claim:
             if stop_refunding is not None:
                 stop_refunding()
 
+    async def _pause(self) -> None:
+        """Keep the claim for a while after the function has raised, or until the member stops.
+
+        The cause may have passed by the next attempt. Or it may be a stop: a program often closes the resources that
+        its ticks use before it closes its member.
+        """
+        loop = self._loop
+        pause_s = min(PAUSES_S[self.progress.attempts - 1], self.schedule.max_pause_s(self.progress))
+        until_s = loop.now_s() + pause_s
+        while not self.is_stopping and loop.now_s() < until_s:
+            await loop.wait(self._woken, until_s - loop.now_s())
+            self._woken.clear()
+
     async def _refund(self) -> None:
         """Store that this attempt does not count, since the member is stopping.
 
@@ -180,19 +236,28 @@ class Claim:
         ending = self.ending
         if ending is Ending.UNCALLED:
             return self.progress._replace(is_running=False, attempts=self.progress.attempts - 1)
-        # A program that shuts down closes the resources that its ticks use. So an exception during a stop does not
-        # finish the tick, which runs again.
-        if ending is Ending.SUCCEEDED or (ending is Ending.RAISED and not self.is_stopping):
-            finished = self.schedule.finished(self.progress, has_failed=ending is Ending.RAISED)
+        if ending is Ending.SUCCEEDED:
+            finished = self.schedule.finished(self.progress, has_failed=False)
             if not await self._may_have_been_fenced():
                 return finished
-        # A stop never costs an attempt. An outdated token is forgiven only a few times, because a tick that holds the
-        # GIL can itself end the tenure, and would then run for ever.
-        is_excused = self.is_stopping or (self._is_outdated and self.progress.cut_offs < MAX_EXCUSES)
-        unfinished = self._refunded() if is_excused else self.progress
+        elif ending is Ending.RAISED and not (self.is_stopping or self._is_outdated):
+            return self.progress._replace(is_running=False)
+        unfinished = self._refunded() if await self._is_excused() else self.progress
         # A thread, a child process or a request may outlive the function, so its token must be fenced off too.
         has_current_token = self._token is not None and not self._is_outdated
         return unfinished._replace(is_running=ending is None or has_current_token)
+
+    async def _is_excused(self) -> bool:
+        """Whether an attempt that has not finished the tick costs nothing.
+
+        A stop is always free. An outage or an outdated token is forgiven only a few times, because a tick that holds
+        the GIL can itself cause either, and would then run for ever.
+        """
+        if self.is_stopping:
+            return True
+        if self.progress.cut_offs >= MAX_EXCUSES:
+            return False
+        return self._is_outdated or self._was_regained or await self._regain()
 
     async def _may_have_been_fenced(self) -> bool:
         """Whether the function has read a token that is outdated. This asks the store, since the board may lag."""

@@ -204,10 +204,10 @@ class Runner:
             claim.interrupt = None
             await hooks.after(tick, is_async=is_asyncio)
         if error is not None:
-            jobs.report(schedule.name, error, f"its tick was due at {at.isoformat()}")
+            jobs.report(schedule.name, error, f"its tick was due at {at.isoformat()} (attempt {tick.attempt})")
         if isinstance(error, RuntimeError) and getattr(threading, "_SHUTTING_DOWN", False):
             # The interpreter is exiting, and thread pools refuse work even before the exit handlers run. Wait for the
-            # member's stop, so that this error does not finish the tick, and it runs again.
+            # member's stop, so that this error costs no attempt.
             await jobs.wait_for(self.watch, lambda: self.is_stopping, schedule.grace)
         if may_be_unfinished or (error is not None and claim.is_lost()):
             return Ending.STOPPED

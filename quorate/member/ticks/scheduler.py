@@ -217,9 +217,10 @@ class Scheduler:
             progress = schedule.finished(found, has_failed=True)
             # Log before the write, since this process may never learn its outcome.
             logger.error(
-                "giving up {} after {} attempts; check whether its process runs out of memory, is blocked by code that "
-                "holds the GIL, or loses contact with the majority. If it reads tick.token, it is also interrupted "
-                "whenever the leader-only jobs move, which tick.claim_token avoids",
+                "giving up {} after {} attempts; if no process has logged an exception for it, check whether its "
+                "process runs out of memory, is blocked by code that holds the GIL, or loses contact with the "
+                "majority. If it reads tick.token, it is also interrupted whenever the leader-only jobs move, which "
+                "tick.claim_token avoids",
                 schedule.describe(found),
                 found.attempts,
             )
@@ -251,8 +252,9 @@ class Scheduler:
         claim = Claim(schedule, progress, self._board)
         if found.cut_offs > 1:
             logger.warning(
-                "{} has been cut off {} times before it could finish; raise the schedule's grace, or declare it only "
-                "in a process that lives longer. If it reads tick.token, use tick.claim_token instead",
+                "{} has been cut off {} times before it could finish; unless outages did that, raise the schedule's "
+                "grace, or declare it only in a process that lives longer. If it reads tick.token, use "
+                "tick.claim_token instead",
                 claim,
                 found.cut_offs,
             )

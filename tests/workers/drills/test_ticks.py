@@ -85,18 +85,20 @@ def test_tick_that_closes_its_own_member_is_cut_off(seed):
             check_attempts(apps, app, tick, [1, 1, 1])
 
 
-def test_exception_finishes_a_tick_but_a_lack_of_threads_does_not(seed):
+def test_exception_uses_an_attempt_but_a_lack_of_threads_does_not(seed):
     with calm_service(seed) as (apps, site):
         with apps.log.expecting("H13", "the job report raised JobFailed"):
             app, tick = next_run(apps, _raise)
-            site.service.run(0.4)
-        app.require("H13", stored(app).has_failed, "does not record a failed tick")
+            check_attempts(apps, app, tick, [1, 2])
+        tick = apps.runs[-1].tick
+        site.service.run(0.1)
         cleaned = []
         with (
-            apps.log.expecting("H13", "the job report raised JobFailed"),
+            apps.log.expecting("H13", "the job report raised JobFailed", 3, 3),
+            apps.log.expecting("H13", "giving up"),
             patch.multiple(hooks, _before=[_raise], _after=[cleaned.append]),
         ):
-            site.service.run(INTERVAL_S)
+            site.service.expect("H13", lambda: not stored(app).has_failed and "no tick is given up", 3 * INTERVAL_S)
         app.require("H13", cleaned and apps.runs[-1].tick is tick, "skips a hook, or runs a tick whose hook has failed")
         with apps.log.expecting("H13", "will be tried again"):
             app.refused_threads.append("report")
