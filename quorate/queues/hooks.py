@@ -9,6 +9,7 @@ from typing import Any
 
 from quorate.raft.errors import InvalidConfig
 
+from . import child_processes
 from .failures import one_line, report
 
 Hook = Callable[[Any], object]
@@ -57,6 +58,7 @@ async def before(subject: object, *, is_async: bool, is_borrowed: bool = False) 
         is_async: whether the job runs on an asyncio loop. Otherwise this never suspends.
         is_borrowed: whether the thread or task is the user's, as in a `take` block.
     """
+    child_processes.enter_job()
     if _uses_django():
         from . import django_connections
 
@@ -67,6 +69,7 @@ async def before(subject: object, *, is_async: bool, is_borrowed: bool = False) 
 
 async def after(subject: object, *, is_async: bool, is_borrowed: bool = False) -> None:
     """Clean up after a job or a tick, and log any errors."""
+    child_processes.leave_job()
     for hook in reversed(_after):
         try:
             await _call(hook, subject, is_async)

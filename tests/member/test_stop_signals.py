@@ -267,3 +267,31 @@ async def app(scope, receive, send):
 uvicorn.run(app, port=0)
 """
     assert "told to stop" in " ".join(run(tmp_path, program, status=3))
+
+
+def test_job_can_terminate_its_children_at_once_although_the_program_has_a_handler(tmp_path):
+    program = """
+import warnings
+warnings.simplefilter("ignore", DeprecationWarning)  # about forking with threads
+
+def terminate_child():
+    if not (pid := os.fork()):
+        time.sleep(10)
+        os._exit(0)
+    os.kill(pid, signal.SIGTERM)
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+signal.signal(signal.SIGTERM, handler := lambda *_: None)
+member.start()
+mail = Queue(member, "mail")
+mail.put("job")
+with mail.take():
+    for _ in range(20):
+        assert terminate_child() == -signal.SIGTERM
+    assert not signal.pthread_sigmask(signal.SIG_BLOCK, ())
+if not (pid := os.fork()):
+    os._exit(signal.getsignal(signal.SIGTERM) is not handler)
+assert os.waitpid(pid, 0)[1] == 0  # outside a job, a child keeps the handler
+assert not has_noticed()
+"""
+    run(tmp_path, program)
