@@ -14,6 +14,8 @@ from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
 
+from quorate.system import clocks
+
 from .runtime.forks import on_fork, this_process
 from .runtime.native_threads import NativeEvent, host_hub, is_own_thread, new_lock, start_thread
 
@@ -44,10 +46,10 @@ class _Queue:
 
     def _wait_briefly(self, handled: NativeEvent) -> None:
         """Let a quick handler have a record before the call that caused it returns."""
-        began_s = time.monotonic()
+        began_s = clocks.monotonic_s()
         second, waited_s = max(self._waited, (int(began_s), 0.0))
         handled.wait(max(0.0, WAIT_S - waited_s))
-        self._waited = second, waited_s + time.monotonic() - began_s
+        self._waited = second, waited_s + clocks.monotonic_s() - began_s
 
     def _start_draining(self) -> None:
         if not (self.pending and self._draining.acquire(blocking=False)):
@@ -100,8 +102,8 @@ def hand_over(logger: logging.Logger, record: logging.LogRecord) -> None:
 def flush() -> None:
     """Wait up to `FLUSH_S` until the handlers have all records."""
     this_process()
-    until_s = time.monotonic() + FLUSH_S
-    while _queue.pending and time.monotonic() < until_s:
+    until_s = clocks.monotonic_s() + FLUSH_S
+    while _queue.pending and clocks.monotonic_s() < until_s:
         time.sleep(0.005)
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
 from quorate.actors.arguments import checked_timeout
 from quorate.actors.runtime.loop import VIRTUAL_CLOCK
 from quorate.raft.errors import OutcomeUnknown
+from quorate.system import clocks
 
 BACK_OFF_S = 0.01  # first pause after a transient refusal; it doubles each time
 MAX_BACK_OFF_S = 0.5  # maximum pause while a node may be overloaded
@@ -20,7 +20,7 @@ class Deadline:
     Args:
         timeout: seconds, 0 or more.
         begun_s: the start time on the `now_s` clock; defaults to the current time.
-        now_s: the clock, which must match the caller's event loop; by default `time.monotonic` or `VIRTUAL_CLOCK`.
+        now_s: the clock, which must match the caller's event loop; by default `clocks.monotonic_s` or `VIRTUAL_CLOCK`.
 
     Raises:
         InvalidConfig: the timeout is not a number of seconds.
@@ -34,7 +34,7 @@ class Deadline:
         self.timeout_s = checked_timeout(timeout)
         self.in_doubt: OutcomeUnknown | None = None
         self.pending_switch = ""
-        self._now_s = now_s or VIRTUAL_CLOCK.get() or time.monotonic
+        self._now_s = now_s or VIRTUAL_CLOCK.get() or clocks.monotonic_s
         self._at = (self._now_s() if begun_s is None else begun_s) + self.timeout_s
 
     @property

@@ -13,6 +13,7 @@ import time
 from quorate.actors.log import logger
 from quorate.actors.logging.stack import stack_of
 from quorate.actors.runtime.native_threads import original
+from quorate.system import clocks
 from quorate.system.usage import cpu_clock
 
 HELD_S = 0.5  # a single wait this long is reported
@@ -31,7 +32,7 @@ class GilWatch:
     def __init__(self) -> None:
         self._member_thread = original("_thread", "get_ident")()
         self._member_cpu_s = cpu_clock(self._member_thread) or float  # without a clock, it counts as the host's
-        self._looked_s = time.monotonic()
+        self._looked_s = clocks.monotonic_s()
         self._busy_s = 0.0  # time in which the GIL was contended, less the time in which it was not
         self._host_cpu_s = self._host_cpu()
         self._held_reported_s = self._busy_reported_s = -math.inf

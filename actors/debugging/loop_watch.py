@@ -30,6 +30,7 @@ from quorate.actors.log import logger
 from quorate.actors.logging.stack import stack_of
 from quorate.actors.runtime.forks import on_fork
 from quorate.actors.runtime.native_threads import NativeEvent, original, start_thread
+from quorate.system import clocks
 from quorate.system.usage import RunQueue, Throttling, Waits, cpu_clock
 
 from .gil_watch import GilWatch
@@ -120,7 +121,7 @@ def if_code_was_slow(lasted_s: float, limit_s: float, report: Callable[[], None]
         if stall.computing > limit_s or stall.cause in (COMPUTING, WAITING):
             context.run(report)
 
-    watch.examine(time.monotonic() - lasted_s, judge)
+    watch.examine(clocks.monotonic_s() - lasted_s, judge)
 
 
 class LoopWatch:
@@ -154,7 +155,7 @@ class LoopWatch:
         self._after_waiting: Any = loop.check(ref=False, priority=loop.MAXPRI)
         self._after_waiting.start(self._runs)
         # A native thread, even if the host has monkey-patched `threading`. It may start late, so read the clocks here.
-        start_thread(partial(self._watch, time.monotonic(), time.process_time()))
+        start_thread(partial(self._watch, clocks.monotonic_s(), time.process_time()))
 
     def blocks(self) -> list[dict[str, Any]]:
         """Return the recent stalls as JSON objects, oldest first: end time, duration, stack and cause."""
@@ -177,7 +178,7 @@ class LoopWatch:
 
     def _usage(self) -> Usage:
         # The clock comes first: a wait for a CPU after reading the counters would look like a blocking call.
-        return Usage(time.monotonic(), self._cpu_s(), self._run_queue.read().queued_s)
+        return Usage(clocks.monotonic_s(), self._cpu_s(), self._run_queue.read().queued_s)
 
     # Called in the event loop
 
@@ -186,17 +187,17 @@ class LoopWatch:
         self._unjudged.append((began_s, self._before, self._usage(), judge))
 
     def _runs(self) -> None:
-        now_s = time.monotonic()
+        now_s = clocks.monotonic_s()
         if now_s - self._before.at_s > LIMIT_S:  # two system calls are too many for every iteration
             self._before = self._usage()
-            now_s = time.monotonic()
+            now_s = clocks.monotonic_s()
         self._since_s = now_s
 
     def _waits(self) -> None:
         since_s, self._since_s = self._since_s, None
         if since_s is None:
             return
-        lasted_s = time.monotonic() - since_s
+        lasted_s = clocks.monotonic_s() - since_s
         if lasted_s > LIMIT_S:
             self._blocked_s = since_s + lasted_s
             begun_s, stack = self._stack
@@ -216,7 +217,7 @@ class LoopWatch:
         waits = Waits(0.0, 0)
         with closing(RunQueue()) as run_queue:
             while not self._over.wait(interval_s := self.interval_s(began_s)):
-                looked_s = time.monotonic()
+                looked_s = clocks.monotonic_s()
                 used_s, worked_s = time.process_time() - worked_s, time.process_time()
                 earlier, waits = waits, run_queue.read()
                 late_s = looked_s - began_s - interval_s
@@ -224,7 +225,7 @@ class LoopWatch:
                 paused_s = _paused_s(late_s, earlier, waits, used_s)
                 self._throttling.poll(looked_s)
                 if self._gil is not None:
-                    late_s += time.monotonic() - looked_s  # reading those files released the GIL again
+                    late_s += clocks.monotonic_s() - looked_s  # reading those files released the GIL again
                     self._gil.look(looked_s, late_s if queued_s + paused_s < 0.8 * late_s else 0.0)
                 # A pause may have begun at any time during the sleep.
                 self._polls.append(Poll(began_s, looked_s, queued_s, paused_s and paused_s + interval_s))
@@ -232,7 +233,7 @@ class LoopWatch:
                 if max(queued_s, paused_s) > HANGS_S:  # the loop may have been idle
                     self._report(Stall(0.0, 0.0, queued_s, paused_s), "")
                 hanging_s = self._sample(hanging_s)
-                began_s = time.monotonic()  # a slow log handler is no pause
+                began_s = clocks.monotonic_s()  # a slow log handler is no pause
         self._judge_all(math.inf)
 
     def _judge_all(self, polled_s: float) -> None:
@@ -243,7 +244,7 @@ class LoopWatch:
     def _sample(self, hanging_s: float) -> float:
         """Capture the stack of a stall in progress, report it if it hangs, and return the new `hanging_s`."""
         since_s, before = self._since_s, self._before
-        lasted_s = 0.0 if since_s is None else time.monotonic() - since_s
+        lasted_s = 0.0 if since_s is None else clocks.monotonic_s() - since_s
         if since_s is None or lasted_s < LIMIT_S / 2:
             return hanging_s
         if self._stack[0] != since_s:
@@ -267,7 +268,7 @@ class LoopWatch:
     def _report(self, stall: Stall, stack: str) -> None:
         """Log a stall, unless one like it was logged recently."""
         kind = stall.cause if stall.cause in (STARVED, PAUSED) else stack.partition(":")[0]
-        now_s = time.monotonic()
+        now_s = clocks.monotonic_s()
         last_s, more = self._reported.get(kind, (now_s - REPORT_INTERVAL_S, 0))
         if now_s - max(last_s, self._reports_s[0]) < REPORT_INTERVAL_S:
             self._reported[kind] = (last_s, more + bool(stack))  # without a stack, it may be the same stall again
@@ -288,7 +289,7 @@ class LoopWatch:
             )
         if stall.cause == STARVED:
             remedy = "other work keeps the CPUs busy; move that work, or reserve CPU for this member (a CPU request)"
-            if self._throttling.since(time.monotonic() - sum(stall) - IDLE_POLL_S):
+            if self._throttling.since(clocks.monotonic_s() - sum(stall) - IDLE_POLL_S):
                 remedy = "its container or cgroup has reached its CPU limit; raise or remove the limit"
             return f"the event loop was starved of CPU for {duration}: {remedy}"
         blocked = f"the event loop was blocked for {duration}, in {stack}"

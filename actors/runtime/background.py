@@ -11,7 +11,6 @@ from __future__ import annotations
 import atexit
 import os
 import sys
-import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -29,6 +28,7 @@ from gevent.event import Event
 from gevent.hub import Hub
 
 from quorate.raft.errors import PortableError
+from quorate.system import clocks
 from quorate.system.loops import MAX_BLOCK_S
 
 from .forks import cached_pid, on_fork, this_process
@@ -130,11 +130,11 @@ class _BlockingAlarm:
     def wait(self, timeout: float | None) -> bool:
         left_s = MAX_WAIT_S if timeout is None else min(timeout, MAX_WAIT_S)
         if left_s > MAX_BLOCK_S:
-            until_s = time.monotonic() + left_s
+            until_s = clocks.monotonic_s() + left_s
             while left_s > MAX_BLOCK_S:
                 if self._lock.acquire(timeout=MAX_BLOCK_S):
                     return True
-                left_s = max(0.0, until_s - time.monotonic())
+                left_s = max(0.0, until_s - clocks.monotonic_s())
         return bool(self._lock.acquire(timeout=left_s))
 
 

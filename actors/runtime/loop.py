@@ -7,13 +7,14 @@ the coroutine to completion in one step.
 
 from __future__ import annotations
 
-import time
 import warnings
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextvars import ContextVar
 from functools import partial
 from typing import Any, Protocol, TypeVar
+
+from quorate.system import clocks
 
 from .native_threads import MAX_WAIT_S, start_thread
 
@@ -69,7 +70,7 @@ class Tasks(ABC):
     @property
     def now_s(self) -> Callable[[], float]:
         """A function that returns the loop's monotonic time in seconds."""
-        return time.monotonic
+        return clocks.monotonic_s
 
     @abstractmethod
     async def sleep(self, seconds: float) -> None:

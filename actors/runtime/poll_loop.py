@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import heapq
 import selectors
-import time
 import weakref
 from collections import deque
 from collections.abc import Callable
 from functools import partial
 from itertools import count
 
+from quorate.system import clocks
 from quorate.system.loops import MAX_BLOCK_S, Bell, new_selector
 
 from .loop import Loop, Stop
@@ -50,7 +50,7 @@ class PollLoop(CoroutineTasks, Loop):
 
     def call_later(self, seconds: float, call: _Call) -> Stop:
         entry = [call]
-        heapq.heappush(self._timers, (time.monotonic() + seconds, next(self._numbers), entry))
+        heapq.heappush(self._timers, (clocks.monotonic_s() + seconds, next(self._numbers), entry))
         return entry.clear
 
     def watch(self, descriptor: int, call: _Call) -> Stop:
@@ -89,7 +89,7 @@ class PollLoop(CoroutineTasks, Loop):
         for key, _ in self._selector.select(min(self._left_s(), MAX_WAIT_S)):
             if key.fd in self._watched:
                 self._call([self._watched[key.fd]])
-        now_s = time.monotonic()
+        now_s = clocks.monotonic_s()
         while self._timers and self._timers[0][0] <= now_s:
             self._call(heapq.heappop(self._timers)[2])
         for _ in range(len(self._ready)):
@@ -100,7 +100,7 @@ class PollLoop(CoroutineTasks, Loop):
             return 0
         while self._timers and not self._timers[0][2]:
             heapq.heappop(self._timers)  # the call was canceled
-        return self._timers[0][0] - time.monotonic() if self._timers else MAX_WAIT_S
+        return self._timers[0][0] - clocks.monotonic_s() if self._timers else MAX_WAIT_S
 
     def _call(self, entry: list[_Call]) -> None:
         self._runs_call = True

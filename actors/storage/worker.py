@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable
 from typing import Any
@@ -11,6 +10,7 @@ from gevent import get_hub
 from gevent.event import Event
 
 from quorate.actors.runtime.native_threads import new_queue, start_thread
+from quorate.system import clocks
 
 Work = Callable[[], Any]
 Done = Callable[[Any, BaseException | None], object]
@@ -42,7 +42,7 @@ class Worker:
     @property
     def hangs_s(self) -> float:
         """Seconds for which jobs have been pending without any completing; 0 if idle."""
-        return time.monotonic() - self._since_s if self._in_flight else 0.0
+        return clocks.monotonic_s() - self._since_s if self._in_flight else 0.0
 
     def do(self, work: Work, done: Done) -> None:
         """Queue work for the thread; then call done(result, error) in the event loop."""
@@ -53,7 +53,7 @@ class Worker:
             self._bell = bell
         self._bell.ref = True  # keeps the event loop alive
         if not self._in_flight:
-            self._since_s = time.monotonic()
+            self._since_s = clocks.monotonic_s()
         self._in_flight += 1
         self._is_idle.clear()
         self._queue.put((work, done))
@@ -106,7 +106,7 @@ class Worker:
         while self._finished:
             done, result, error = self._finished.popleft()
             self._in_flight -= 1
-            self._since_s = time.monotonic()
+            self._since_s = clocks.monotonic_s()
             if not self._in_flight:
                 self._is_idle.set()
                 if self._bell is not None:

@@ -6,12 +6,12 @@ its loop must keep sending heartbeats: it tries again in its next batch, and new
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from quorate.actors.runtime.native_threads import original
 from quorate.raft.errors import ReadFailed
+from quorate.system import clocks
 
 N = TypeVar("N")
 Q = TypeVar("Q")
@@ -85,9 +85,9 @@ class StateLock:
 
     def _wait(self) -> None:
         # After one timeout, fail fast: an event loop that waited the full time in every call would serve nothing else.
-        until_s = time.monotonic() + (POLL_S if self._is_stuck else READER_WAIT_S)
-        while self._is_wanted and time.monotonic() < until_s:
+        until_s = clocks.monotonic_s() + (POLL_S if self._is_stuck else READER_WAIT_S)
+        while self._is_wanted and clocks.monotonic_s() < until_s:
             self._sleep(POLL_S)
-        if not self._lock.acquire(timeout=max(POLL_S, until_s - time.monotonic())):
+        if not self._lock.acquire(timeout=max(POLL_S, until_s - clocks.monotonic_s())):
             self._is_stuck = True
             raise ReadFailed(BUSY)

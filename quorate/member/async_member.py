@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import cached_property, partial
@@ -12,6 +11,7 @@ from quorate.actors.client.deadline import Deadline
 from quorate.client.admin import AsyncClusterAdmin
 from quorate.client.core import EndpointStatus
 from quorate.client.store.calls import AsyncKeyValueCalls
+from quorate.system import clocks
 from quorate.transport_zmq.errors import WrongLoop
 
 from .async_changes import TaskChanges
@@ -143,7 +143,7 @@ class AsyncMember(BaseMember[M_co], AsyncKeyValueCalls):
             else:
                 self._loop.bind()
             self._lifecycle.read_machine()
-            began_s = time.monotonic()
+            began_s = clocks.monotonic_s()
             if not self._lifecycle.settings.listen.is_literal:
                 await in_background(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:

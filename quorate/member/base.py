@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cached_property, partial
@@ -16,6 +15,7 @@ from quorate.actors.text import hiding_secrets
 from quorate.client.core import EndpointStatus
 from quorate.raft.errors import InvalidConfig
 from quorate.runtime.settings import Settings
+from quorate.system import clocks
 
 from . import uwsgi
 from .changes import Changes, Subscription
@@ -311,7 +311,7 @@ class BaseMember(Generic[M_co]):  # noqa: UP046 (a type parameter cannot be decl
         if lifecycle.settings.is_guest:
             self._connect_for_callbacks()
         elif lifecycle.is_deferred and not lifecycle.is_here:
-            began_s = time.monotonic()
+            began_s = clocks.monotonic_s()
             background.call(partial(lifecycle.wait_for_name, self._start_timeout))
             lifecycle.started()
             background.call(partial(self._finish_start, began_s))

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import inspect
 import threading
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
@@ -21,6 +20,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.forks import this_process
 from quorate.actors.runtime.gevent_actor import describe
 from quorate.raft.errors import ReadFailed, UsageError
+from quorate.system import clocks
 
 from .errors import MemberClosed, MemberFailed
 from .local import OwnersState
@@ -159,11 +159,11 @@ class Follower:
         self._pause_s = RETRY_S
 
     def _timed(self, node: Replica, request: Any) -> Any:
-        began_s = time.monotonic()
+        began_s = clocks.monotonic_s()
         try:
             return self._subscription.query.answer(node, request)
         finally:
-            took_s = time.monotonic() - began_s
+            took_s = clocks.monotonic_s() - began_s
             # A query that is sent to the owner may seem slow only because it waited for a takeover, so its pause is
             # capped sooner. If it really is slow, it gets more than its usual share of the time.
             longest_s = RETRY_S if isinstance(node, OwnersState) else MAX_PAUSE_S
@@ -225,11 +225,11 @@ class ThreadChanges(Changes):
 
     def stop(self) -> None:
         """Stop all subscriptions, and wait for callbacks that are running."""
-        until_s = time.monotonic() + STOP_S
+        until_s = clocks.monotonic_s() + STOP_S
         running = self._end()
         for subscription, thread in list(running.items()):  # a copy, since another thread may still be adding one
             with suppress(RuntimeError):  # the callback itself closes the member, or its thread is about to start
-                thread.join(max(0.0, until_s - time.monotonic()))
+                thread.join(max(0.0, until_s - clocks.monotonic_s()))
                 if thread.is_alive():
                     report_late(subscription)
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import math
 import threading
-import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import Context
@@ -30,6 +29,7 @@ from quorate.actors.runtime.loop import run
 from quorate.actors.runtime.native_threads import host_hub
 from quorate.actors.runtime.timers import MonotonicClock
 from quorate.raft.members.tenure import Tenure
+from quorate.system import clocks
 
 if TYPE_CHECKING:
     from quorate.runtime.settings import Settings
@@ -219,7 +219,7 @@ class BaseJobs:
         self._stop_timeout_s = settings.stop_timeout_ms / 1000
         self._jobs: list[Job] = []
         self._running: dict[Any, Job] = {}  # by thread or task; a job that ignores `stop` stays here
-        self._watch = TenureWatch(MonotonicClock(), time.monotonic)
+        self._watch = TenureWatch(MonotonicClock(), clocks.monotonic_s)
         self._watch.close()  # a member that has not started is like one that is closed
         self._new_runner: Callable[[float], Runner] | None = None  # once a schedule has been declared
         self._runner: Runner | None = None

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import os
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
@@ -31,7 +30,7 @@ from quorate.runtime.member import READY_POLL_S, MemberRuntime
 from quorate.runtime.ports import Ports
 from quorate.runtime.settings import Settings
 from quorate.runtime.system import system_ports
-from quorate.system import processes
+from quorate.system import clocks, processes
 from quorate.transport_zmq.errors import CannotListen
 from quorate.transport_zmq.sockets.address import resolve
 
@@ -310,11 +309,11 @@ class Lifecycle:
     def wait_for_name(self, timeout_s: float | None) -> None:
         """Wait until the member's host name resolves, as a new pod's does after a moment; else raise `CannotListen`."""
         own = self.settings.listen
-        began_s = time.monotonic()
+        began_s = clocks.monotonic_s()
         if resolve(own.host):
             return
         logger.warning("member {} waits for its name {} to resolve; check it for a typo", self.settings.name, own.host)
-        while timeout_s is None or time.monotonic() + RESOLVE_POLL_S < began_s + timeout_s:
+        while timeout_s is None or clocks.monotonic_s() + RESOLVE_POLL_S < began_s + timeout_s:
             gevent.sleep(RESOLVE_POLL_S)
             is_resolved = resolve(own.host)
             if self._is_cancelled:  # checked after the lookup, during which `close` may have been called

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cached_property, partial
@@ -14,6 +13,7 @@ from quorate.actors.runtime.loop import run
 from quorate.client.admin import ClusterAdmin
 from quorate.client.core import EndpointStatus
 from quorate.client.store.calls import KeyValueCalls
+from quorate.system import clocks
 
 from .base import BaseMember, M, M_co, checked_timeout
 from .changes import ThreadChanges
@@ -188,7 +188,7 @@ class Member(BaseMember[M_co], KeyValueCalls):
                 self._defer()
                 return
             self._lifecycle.read_machine()
-            began_s = time.monotonic()
+            began_s = clocks.monotonic_s()
             if not self._lifecycle.settings.listen.is_literal:
                 background.call(partial(self._lifecycle.wait_for_name, self._start_timeout))
             try:

@@ -9,13 +9,27 @@ from importlib.util import module_from_spec
 from typing import Any
 
 
+def _own_time_module() -> Any:
+    """Load `time` again: typed machines intercept the usual one, and a user's tests may freeze it."""
+    spec: Any = time.__spec__
+    module = module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+_time = _own_time_module()
+
+monotonic_s: Callable[[], float] = _time.monotonic
+"""The clock of timeouts. Unlike `time.monotonic`, freezegun neither stops it nor makes it jump."""
+
+
 def wall_ms() -> int:
     """Return the milliseconds since 1970."""
     return time.time_ns() // 1_000_000
 
 
 if sys.platform == "win32":
-    read_ns = time.monotonic_ns
+    read_ns: Callable[[], int] = _time.monotonic_ns
 
     def now_ms() -> int:
         """Return the time of a monotonic clock."""
@@ -32,15 +46,8 @@ else:
             return time.CLOCK_MONOTONIC
         return clock
 
-    def _own_time_module() -> Any:
-        """Load `time` again: typed machines intercept the usual one, and a member reads the clock at every step."""
-        spec: Any = time.__spec__
-        module = module_from_spec(spec)
-        spec.loader.exec_module(module)
-        return module
-
     CLOCK = _choose_clock()
-    read_ns: Callable[[int], int] = _own_time_module().clock_gettime_ns
+    read_ns: Callable[[int], int] = _time.clock_gettime_ns
 
     def now_ms() -> int:
         """Return the time of a monotonic clock."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial
 from inspect import iscoroutinefunction
@@ -15,6 +14,7 @@ from quorate.client.store.calls import KeyValueCalls
 from quorate.raft.driver.requests import LEASE, LINEARIZABLE, STALE
 from quorate.raft.errors import InvalidConfig, NoEffect
 from quorate.raft.machines.kv import KeyValue, Result
+from quorate.system import clocks
 
 from .answers import REJECTED_BY_STORE
 from .errors import NeedsVersion, UnknownCommand
@@ -147,7 +147,7 @@ class _RealMethod(_Method):
         elif not iscoroutinefunction(client.propose):
             client = _AsyncStub(client)
         super().__init__(declared, client, options)
-        self._now_s = VIRTUAL_CLOCK.get() or time.monotonic
+        self._now_s = VIRTUAL_CLOCK.get() or clocks.monotonic_s
         dispatcher = getattr(client, "_dispatcher", None)
         self._dispatcher = dispatcher if isinstance(dispatcher, Dispatcher) else None  # a stub has none
 

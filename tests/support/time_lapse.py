@@ -244,6 +244,7 @@ def lapse(monkeypatch, quickness=QUICKNESS):
         return int(passing.now() * 1e9) if get_ident() == here else _real_clock_ns(*clock)
 
     monkeypatch.setattr(time, "monotonic", monotonic)
+    monkeypatch.setattr(clocks, "monotonic_s", monotonic)
     monkeypatch.setattr(clocks, "read_ns", clock_ns)
     epoch_ms = int(1000 * time.time()) - clocks.now_ms()
     monkeypatch.setattr(MonotonicClock, "wall_ms", lambda _: epoch_ms + clocks.now_ms(), raising=False)  # for TTLs

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import sys
 import threading
-import time
 import weakref
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
@@ -35,6 +34,7 @@ from quorate.actors.runtime.native_threads import new_lock
 from quorate.client.connections import cluster
 from quorate.client.connections.cluster import ClusterConnections
 from quorate.client.core import Core, Era
+from quorate.system import clocks
 from quorate.transport_zmq.errors import ClientClosed
 from quorate.transport_zmq.sockets.address import Resolve, resolve
 
@@ -195,7 +195,7 @@ def _when_idle(core: Core[ClusterConnections], method: Callable[[], object]) -> 
         core = core_ref()
         if core is None or core.closed:
             return None
-        return core.links.refreshed_s + IDLE_REFRESHES * cluster.REFRESH_S - time.monotonic()
+        return core.links.refreshed_s + IDLE_REFRESHES * cluster.REFRESH_S - clocks.monotonic_s()
 
     def watch() -> None:
         while (wait_s := left_s()) is not None and wait_s > 0:
