@@ -66,7 +66,7 @@ class Leader(Role):
         self.round = 0
         self._round_sent_ms: "list[int]" = []  # send times of recent rounds, newest last
         # Log time continues from the last timestamp in the log, by this leader's own clock (contract C1).
-        self._stamp_ms = node.log.last_stamp_ms - now  # offset from the local clock to log time
+        self.stamp_offset_ms = node.log.last_stamp_ms - now  # from the local clock to log time
         self.first_index = node.log.last_index + 1
         self._pause_ms = 0  # time between heartbeat rounds while quiescent, else 0
         self._woke_ms = now  # when this leader was elected, or last left quiescence
@@ -340,7 +340,7 @@ class Leader(Role):
 
     def log_time_ms(self, now: int) -> int:
         """Return the timestamp of an entry created now (see `Entry.stamp_ms`)."""
-        return self._stamp_ms + now
+        return self.stamp_offset_ms + now
 
     # Replication
 

@@ -32,6 +32,16 @@ class SystemWall:
         return os.urandom(16)
 
 
+class MovableWall(SystemWall):
+    """The wall clock of a test's own member, which the test may stop and move; see `raft.driver.movable_time`."""
+
+    is_movable = True
+
+    @staticmethod
+    def wall_ms() -> int:
+        return (time.time_ns() + 500_000) // 1_000_000  # rounded, since freezegun computes it from a float
+
+
 class ClusterClock:
     """The clock of an in-process cluster, which pauses while the whole cluster is stalled.
 

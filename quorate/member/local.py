@@ -84,6 +84,8 @@ class LocalState:
             if not process.settings.is_guest:  # a command that reads a few keys should not fetch the whole state
                 background.call_soon(process.attachment.ask_for_copy)
             return None
+        if process.settings.is_temporary:  # its test may have moved the clock, which only a request brings into the log
+            return None
         staleness_s = process.staleness_s
         if staleness_s is None or staleness_s > max_staleness_s:
             return None

@@ -16,7 +16,7 @@ from quorate.actors.debugging.gil_watch import GilWatch
 from quorate.actors.debugging.loop_watch import LoopWatch
 from quorate.actors.runtime.default_loop import GEVENT
 from quorate.actors.runtime.slices import TimedSlicer
-from quorate.actors.runtime.timers import MonotonicClock, SystemWall
+from quorate.actors.runtime.timers import MonotonicClock, MovableWall, SystemWall
 from quorate.actors.storage import address_file, first_limits
 from quorate.actors.storage.directory import DirectoryStorage
 from quorate.actors.storage.notes_file import NotesFile
@@ -62,7 +62,7 @@ def system_ports(settings: Settings) -> Ports:
         runner=GeventRunner(),
         copy_slicer=TimedSlicer(),
         clock=MonotonicClock(),
-        wall=SystemWall(),
+        wall=MovableWall() if settings.is_temporary else SystemWall(),
         random_bits=secrets.randbits,
         directory=DataDirectory(settings),
         connect=partial(_connect, settings),

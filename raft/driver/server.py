@@ -51,6 +51,8 @@ class SharingActor(RaftActor):
     def __init__(self, lock, *args, timekeeper: Timekeeper, duties, **features) -> None:
         super().__init__(*args, duties=duties + [timekeeper], **features)
         self.timekeeper = timekeeper
+        for kind in sorted(self._handlers, key=repr):
+            self._handlers[kind] = timekeeper.wrap(self._handlers[kind])
         self._readable_term = 0  # the last term in which the store was found to know the time
         self._backlog = Backlog(self.node, features["snapshots"], self._clock)
         self.shared = SharedSnapshots(self.node, self._storage, features["snapshots"])
@@ -610,7 +612,7 @@ def server_actor(
     """Return an actor that uses these ports (see `ports.py`).
 
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
-    hold it too. `wall` is described in `Timekeeper`.
+    hold it too. `wall` is described in `Timekeeper`; if it `is_movable`, see `movable_time.py`.
     """
     duties: "list[object]" = []
     sessions = machine.sessions if hasattr(machine, "wall") else None  # see `TypedActor`
@@ -627,6 +629,11 @@ def server_actor(
         duties.append(MachineSetup(node, machine.setup))
     if hasattr(machine, "state"):
         duties.append(StateComparison(node, machine.state, snapshots.is_unobtrusive, sessions and sessions.digest_done))
+    new_timekeeper = Timekeeper
+    if getattr(wall, "is_movable", False):
+        from .movable_time import MovableTimekeeper
+
+        new_timekeeper = MovableTimekeeper
     return (SharingActor if sessions is None else TypedActor)(
         lock,
         node,
@@ -639,7 +646,7 @@ def server_actor(
         restoration=Restoration(node, machine, storage, restorer, clock, snapshots),
         snapshots=snapshots,
         duties=duties,
-        timekeeper=Timekeeper(node, machine, clock, wall),
+        timekeeper=new_timekeeper(node, machine, clock, wall),
         failover=FastFailover(node),
         is_late=is_late,
     )

@@ -115,6 +115,10 @@ class Timekeeper:
         self._check_ms = 0  # when to look at the own wall clock again
         node.extensions[ClockNote] = self
 
+    def wrap(self, handle):
+        """Return a handler of the actor's messages as it is; see `raft.driver.movable_time`."""
+        return handle
+
     def is_awaited(self, query: object = None) -> bool:
         """Whether this member's store, or its answer to a query, may have keys that expired before this term."""
         node = self._node

@@ -345,7 +345,7 @@ MUTATIONS = (
     in_core(
         "log time by the clock of each leader",
         "leader",
-        "        return self._stamp_ms + now\n",
+        "        return self.stamp_offset_ms + now\n",
         "        return now\n",
     ),
     in_core(
