@@ -19,9 +19,9 @@ import sysconfig
 import threading
 import uuid  # noqa: F401 - loads `_uuid`, where there is one
 import weakref
-from _datetime import date, datetime  # type: ignore[import-not-found]  # freezegun replaces those in `datetime`
 from collections.abc import Callable, Iterator
 from contextvars import Context, ContextVar, Token
+from datetime import datetime
 from functools import cache, partial
 from inspect import CO_COROUTINE, CO_GENERATOR, CO_VARARGS, CO_VARKEYWORDS, getargvalues
 from types import CodeType, FrameType, TracebackType
@@ -52,7 +52,9 @@ _SOURCES = {
     "_uuid": ("generate_time_safe", "UuidCreate"),
 }
 _SHARED_GENERATOR = vars(random)["_inst"]
-_CLASS_METHODS = ((datetime, "now"), (datetime, "utcnow"), (date, "today"))
+# While freezegun is active, every module's names for these two classes refer to subclasses.
+_CLASSES = {cls.__name__: cls for cls in datetime.__mro__ if cls.__module__ == "datetime"}
+_CLASS_METHODS = ((_CLASSES["datetime"], "now"), (_CLASSES["datetime"], "utcnow"), (_CLASSES["date"], "today"))
 _TIME_ARGUMENTS = {"gmtime": 0, "localtime": 0, "ctime": 0, "asctime": 0, "strftime": 1}  # its position; default: now
 
 # The calls that are reported.
@@ -265,7 +267,7 @@ def _install_once() -> None:
         sys.modules[name]: name for name in {*_SOURCES, *_HOST_FUNCTIONS} if name in sys.modules
     }
     modules[_SHARED_GENERATOR] = "random"
-    functions = functions_of([*modules, *family_of(date)])  # one search, because it visits the whole heap
+    functions = functions_of([*modules, *family_of(_CLASSES["date"])])  # one search, because it visits the whole heap
     for function in functions:
         module = modules.get(function.__self__, "")
         name = function.__name__
