@@ -28,6 +28,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from quorate.member import sandbox
+
 if TYPE_CHECKING:
     from quorate import LocalCluster
 
@@ -87,6 +89,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="in tests that use the fixture `simulation`: shrink a failing run to a minimal one, and print it",
     )
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Let a `conftest.py` or a test's module import a service whose member has no settings."""
+    patch = pytest.MonkeyPatch()
+    patch.setattr(sandbox, "is_open", True)
+    early_config.add_cleanup(patch.undo)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -170,10 +180,16 @@ def simulation(request: pytest.FixtureRequest) -> Callable[..., list[Result]]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    """Bypass the log's queue in a test that uses `caplog`, so that it sees each record at once."""
+    """Adapt Quorate to the fixtures of a test.
+
+    With `caplog`, bypass the log's queue, so that the test sees each record at once. Without `quorate_member`, a new
+    member needs its settings, as in production.
+    """
+    fixtures = getattr(item, "fixturenames", ())
     log = sys.modules.get("quorate.actors.log")
     with pytest.MonkeyPatch.context() as patch:
-        if "caplog" in getattr(item, "fixturenames", ()) and hasattr(log, "is_direct"):
+        patch.setattr(sandbox, "is_open", "quorate_member" in fixtures)
+        if "caplog" in fixtures and hasattr(log, "is_direct"):
             patch.setattr(log, "is_direct", True)
         return (yield)
 

@@ -83,14 +83,15 @@ class Isolation:
     def _renew(self, member: Member) -> None:
         from multiprocessing.util import Finalize
 
-        from quorate.member.fresh import temporary_settings
+        from quorate.member.settings import temporary_settings
 
         if os.getpid() not in self._directories:
             Finalize(None, self._discard, (member,), exitpriority=0)  # unlike `atexit`, it runs in forked workers too
         self._discard(member)
         directory = Path(tempfile.gettempdir(), f"quorate-test-{os.urandom(16).hex()}")  # the first use creates it
         lifecycle = member._lifecycle
-        lifecycle.settings = temporary_settings(lifecycle.settings, directory)
+        old = lifecycle.settings
+        lifecycle.settings = temporary_settings(old.machine_class, directory, is_guest=old.is_guest)
         lifecycle.defer()
         self._directories[os.getpid()] = directory
 

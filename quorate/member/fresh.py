@@ -5,19 +5,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 from weakref import WeakSet
 
 from quorate.raft.errors import UsageError
-from quorate.runtime.settings import Settings
 from quorate.transport_zmq.errors import WrongLoop
 
 from .async_member import AsyncMember
 from .member import Member
-from .settings import settings_from
+from .settings import temporary_settings
 
 # The members that the program itself has started. They stay closed between tests, since starting them again would open
 # the real data directory.
@@ -33,7 +31,7 @@ def fresh_state(member: Member | AsyncMember) -> Iterator[None]:
         if lifecycle.is_open:
             _complete(member, member.close)
             _started.add(member)
-        lifecycle.settings = temporary_settings(real, Path(directory))
+        lifecycle.settings = temporary_settings(real.machine_class, Path(directory), is_guest=real.is_guest)
         try:
             if real.is_guest:
                 member._defer()
@@ -45,17 +43,6 @@ def fresh_state(member: Member | AsyncMember) -> Iterator[None]:
                 _complete(member, member.close)
             lifecycle.cancel_start()  # or a guest that the test has not used could still reach the real cluster
             lifecycle.settings = real
-
-
-def temporary_settings(real: Settings, directory: Path) -> Settings:
-    """Return the settings of a cluster of one whose data need not last. Only the machine and the role are kept."""
-    keywords = {
-        "dev": True,
-        "guest": real.is_guest,
-        "data_dir": directory,
-        "stop_timeout_ms": 100,  # no need to wait for a last snapshot
-    }
-    return replace(settings_from(real.machine_class, keywords, environment={}), is_temporary=True)
 
 
 def _complete(member: Member | AsyncMember, step: Callable[[], Any]) -> None:

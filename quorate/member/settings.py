@@ -64,6 +64,10 @@ def settings_from(
         elif is_guest:
             settings = settle(given | _guest_options(given))
         elif given["name"].text is None and not given["peers"].text:
+            from . import sandbox  # a member with settings need not load it
+
+            if sandbox.is_open:
+                return temporary_settings(machine, sandbox.new_directory(), is_guest=False)
             raise MissingSetting("name", "the id of this member, unless it is in dev mode (dev=True or QUORATE_DEV=1)")
         else:
             settings = settle(given)
@@ -72,6 +76,17 @@ def settings_from(
         return replace(
             settings, machine_class=machine, is_embedded=True, is_guest=is_guest, **_absolute_paths(settings)
         )
+
+
+def temporary_settings(machine: Callable[[], Any] | None, directory: Path, *, is_guest: bool) -> Settings:
+    """Return the settings of a test's cluster of one, whose data need not last."""
+    keywords = {
+        "dev": True,
+        "guest": is_guest,
+        "data_dir": directory,
+        "stop_timeout_ms": 100,  # no need to wait for a last snapshot
+    }
+    return replace(settings_from(machine, keywords, environment={}), is_temporary=True)
 
 
 def misspelt_variables() -> list[str]:
