@@ -338,6 +338,8 @@ def test_page_shows_troubled_jobs_and_groups_first_with_their_names_as_text(tmp_
         Queue(client, f"q{number}", int).put(number, timeout=T)
 
     page.until("#queues-title", "12 of 15")
+    assert page.text("#verdict.care .words").endswith("; 1 queue has 1 dead letter")
+    assert "All is well" not in page.text("#verdict")
     for table, cells in (
         ("queues", [name, "1", "0", "0", "1", "60 min"]),
         ("schedules", [name, "every 60 s", "failing", "60 min late"]),
@@ -349,3 +351,6 @@ def test_page_shows_troubled_jobs_and_groups_first_with_their_names_as_text(tmp_
     resize(browser, *PHONE)
     assert page.run("return document.documentElement.scrollWidth") <= PHONE[0]
     assert refusals(browser) == []
+
+    Shell("--endpoints", daemon.client_address, "--timeout", str(T))("queue", "discard", name, "--all")
+    page.until("#verdict", "All is well")

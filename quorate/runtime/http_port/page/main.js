@@ -6,7 +6,7 @@ import { drawBars } from "./bars.js";
 import { drawBucket } from "./bucket.js";
 import { drawRelease } from "./release.js";
 import { drawRing } from "./ring.js";
-import { drawStore } from "./store.js";
+import { drawStore, queuesWithDead } from "./store.js";
 import { fillTable } from "./table.js";
 import { Rate } from "./rate.js";
 import { BUSY, ENDED, LIVE, SILENT, Source } from "./source.js";
@@ -62,7 +62,7 @@ function isOwnPlace() {
 }
 
 function drawAll(cluster, now) {
-  const { weight, words } = verdict(cluster);
+  const { weight, words } = verdict(cluster, queuesWithDead(sources));
   byId("verdict").className = weight;
   say(byId("verdict").querySelector(".sign"), SIGNS[weight]);
   say(byId("verdict").querySelector(".words"), words);

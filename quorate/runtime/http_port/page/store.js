@@ -18,6 +18,11 @@ export function drawStore(sources) {
   fill("groups", [...groups].sort((a, b) => b.losses - a.losses || b.bytes - a.bytes), groupCells);
 }
 
+/** Returns the queues that have dead letters. */
+export function queuesWithDead(sources) {
+  return (freshest(sources)?.status.queues ?? []).filter(({ dead }) => dead > 0);
+}
+
 /** Returns the source with the latest state. A witness has none. */
 function freshest(sources) {
   const replicas = [...sources.values()].filter(({ status }) => status?.applied_index && !status.made_as_witness);

@@ -1,19 +1,19 @@
 // The state of the cluster in one line.
 
 import { isLost, isWell } from "./cluster.js";
-import { duration, row } from "./words.js";
+import { duration, number, row } from "./words.js";
 
 const STALLED_S = 15 * 60; // a rollout that stays mixed for this long is a problem, as in the log and the alert
 const UNSAVED_S = 15 * 60; // and so is a change that no backup has for this long, as in the alert
 
-/** Returns the line and its severity: "well", "care" or "grave". */
-export function verdict(cluster) {
+/** Returns the line and its severity: "well", "care" or "grave". `queues` are those with dead letters. */
+export function verdict(cluster, queues) {
   if (!cluster.term && !cluster.members.length) return { weight: "care", words: "Connecting …" };
   if (cluster.stale) return { weight: "grave", words: "No member can be reached; this is the last known state" };
   if (!cluster.leader) return electing(cluster);
   const says = cluster.leading ? "" : `, says ${cluster.teller}`;
   const leads = `${cluster.leader} leads in term ${cluster.term}${says}`;
-  const troubles = troubled(cluster);
+  const troubles = [...troubled(cluster), ...deadLetters(queues)];
   const diverged = cluster.members.filter((member) => member.diverged).map(({ id }) => id);
   if (diverged.length) return { weight: "grave", words: [`Replicas have diverged: the state of ${row(diverged)} differs`, leads, ...troubles].join("; ") };
   if (troubles.length) return { weight: "care", words: `${leads}; ${troubles.join("; ")}` };
@@ -25,6 +25,13 @@ function electing({ term, members }) {
   const candidates = members.filter(({ role, standing }) => standing === "speaks" && role === "candidate").map(({ id }) => id);
   const who = candidates.length ? `: ${row(candidates)} asks for votes` : "";
   return { weight: "grave", words: `No leader in term ${term}${who}` };
+}
+
+function deadLetters(queues) {
+  if (!queues.length) return [];
+  const count = queues.reduce((sum, { dead }) => sum + dead, 0);
+  const where = queues.length === 1 ? "1 queue has" : `${number(queues.length)} queues have`;
+  return [`${where} ${number(count)} dead ${count === 1 ? "letter" : "letters"}`];
 }
 
 function troubled({ members, release, bucket }) {
