@@ -41,7 +41,7 @@ COMMANDS = {
     "lock": "Run a command while holding a lock.",
     "member": "Show and change the members of a cluster.",
     "put": "Store VALUE under KEY.",
-    "queue": "Show a work queue, and requeue its dead letters.",
+    "queue": "List and show the work queues, and requeue their dead letters.",
     "quota": "Show the size of the state, and set its quotas.",
     "recover": "Create a new cluster from one survivor when a majority is lost.",
     "restore": "Create a new cluster from a backup.",

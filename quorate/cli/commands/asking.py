@@ -242,7 +242,7 @@ def fail(error: Exception, as_json: bool, code: int | None = None, /, **details:
         print_json_error(type(error).__name__, text, **details)
     else:
         complain(text)
-    sys.exit(code or _exit_code(error))
+    sys.exit(code or exit_code(error))
 
 
 def complain(problem: object) -> None:
@@ -274,7 +274,8 @@ def as_typed(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def _exit_code(error: Exception) -> int:
+def exit_code(error: Exception) -> int:
+    """Return the exit code that goes with a client's error."""
     if isinstance(error, (Unavailable, BackupCutOff)):
         return UNAVAILABLE
     if isinstance(error, OutcomeUnknown):
