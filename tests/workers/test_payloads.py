@@ -176,7 +176,10 @@ def test_field_that_is_renamed_with_was_keeps_its_value(deploy):
 
 
 @pytest.mark.parametrize("default", [0, field()], ids=["optional", "required"])
-def test_dead_letter_names_the_field_and_keeps_its_value(deploy, default):
+@pytest.mark.parametrize(
+    "remedied", [data_class("amount", annotation=Annotated[int, Was("cents")]), data_class("cents", "amount")]
+)
+def test_dead_letter_names_the_field_and_keeps_its_value(deploy, default, remedied):
     before = data_class("cents")
     after = make_dataclass("Refund", [("amount", int, default)])
     deploy.put(before, before(500))
@@ -188,7 +191,6 @@ def test_dead_letter_names_the_field_and_keeps_its_value(deploy, default):
     assert letter.value is None
     assert all(words in letter.error for words in ("'cents'", "Refund.amount", "Was"))
 
-    remedied = make_dataclass("Refund", [("amount", Annotated[int, Was("cents")], 0)])
     assert result(process, queue.requeue()) == 1
     assert deploy.work(remedied) == [remedied(500)]
 
