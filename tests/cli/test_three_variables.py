@@ -81,6 +81,7 @@ def test_other_commands_work_too(service, arguments):
     assert "leader" in service.ok("status", "--require-ready")
     assert all(name in service.ok("member", "list") for name in "abc")
     assert service.run("queue", "show", "mail", "--timeout", "60").out == "there is no queue mail\n"
+    assert service.run("queue", "list", "--timeout", "60").out == "there are no queues\n"
     service.ok("transfer")
     service.ok("debug", "dump")
     service.ok("token", "revoke", "web")
