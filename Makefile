@@ -77,7 +77,7 @@ docs: $(VENV)/.docs build/installed ## Build the manual and the API reference in
 
 clean: ## Remove everything that was built or downloaded
 	rm -rf $(VENV) .micropython .prometheus .statsd .kubernetes .helm .containers .terraform-tests .machines build dist *.egg-info
-	rm -rf .firmware .gateway .patroni .seaweedfs .upstream .windows .pytest_cache .ruff_cache .mypy_cache .hypothesis
+	rm -rf .firmware .gateway .patroni .seaweedfs .upstream .wagtail .windows .pytest_cache .ruff_cache .mypy_cache .hypothesis
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(VENV)/.run: INSTALLED := .run

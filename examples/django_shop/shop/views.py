@@ -29,7 +29,7 @@ def orders(request):
         return HttpResponse("Too many orders. Please try again later.", status=429)
     order = form.save()
     try:
-        confirm.enqueue(order.pk)  # inside a transaction, do this in `transaction.on_commit`
+        confirm.enqueue(order.pk)
         member.calls.sell(order.item)
     except NoEffect as error:  # the order is saved, so the customer must not try again
         raise TookEffect(f"order {order.pk} is saved, but incomplete: {error}") from error

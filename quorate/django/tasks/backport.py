@@ -66,8 +66,9 @@ class Task(framework.Task):  # type: ignore[type-arg]
 def relay_signals(backend_class: type[BaseTaskBackend]) -> None:
     """Repeat each signal of these back ends as the backport's."""
 
-    def relay(signal: Signal, sender: type, **named: Any) -> None:
-        if not (is_in_use("django_tasks.signals") and isinstance(sender, type) and issubclass(sender, backend_class)):
+    def relay(signal: Signal, sender: object, **named: Any) -> None:
+        is_ours = isinstance(sender, type) and issubclass(sender, backend_class)
+        if not (is_ours and is_in_use("django_tasks.signals")):
             return
         from django_tasks.signals import task_enqueued, task_finished, task_started
 
