@@ -23,6 +23,8 @@ from quorate.django import member
 from quorate.django.tasks import transactions
 from quorate.django.tasks.stored import RESULTS
 
+BACKEND = {"BACKEND": "quorate.django.Tasks"}
+
 
 def view(request, outcome):
     tasks.echo.enqueue(outcome)
@@ -132,12 +134,13 @@ class InAnyTest:
                 self.assertRaises(KeyError, self.client.get, "/raises")
         self.assertEqual(ran(), ["returns"])
 
-    @configured(OPTIONS={"ON_COMMIT": False})
+    @override_settings(TASKS={"default": BACKEND, "at_once": BACKEND | {"OPTIONS": {"ON_COMMIT": False}}})
     def test_option_puts_at_once(self):
         with suppress(KeyError), transaction.atomic():
-            tasks.echo.enqueue(1)
+            tasks.echo.enqueue("waits")
+            tasks.echo.using(backend="at_once").enqueue("at once")
             raise KeyError
-        self.assertEqual(ran(), [1])
+        self.assertEqual(ran(), ["at once"])
 
 
 class InTestCase(InAnyTest, TestCase):
