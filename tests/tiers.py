@@ -31,6 +31,7 @@ PATHS = {
     "containers/test_cluster.py": EXTENDED,
     "containers/test_service.py": EXTENDED,
     "patroni": EXTENDED,
+    "wagtail": EXTENDED,
     "windows": EXTENDED,
     "upstream": EXTENDED,
     "versions": EXTENDED,

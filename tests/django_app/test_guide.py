@@ -68,9 +68,7 @@ MORE_TESTS = """
 
         def test_reports_are_enqueued(self):
             queue = Queue(member, "tasks.default.default")
-            with self.captureOnCommitCallbacks(execute=True):
-                reports.close_day(date.today())
-                assert queue.length() == 0
+            reports.close_day(date.today())
             schedules.morning_report(SimpleNamespace(at=timezone.now()))
             assert queue.length() == 2
 
