@@ -42,7 +42,7 @@ class Record:
     worker_ids: list[str] = field(default_factory=list)
     errors: list[tuple[str, str]] = field(default_factory=list)
     return_value: Any = None
-    ticket: str | None = None
+    ticket: str = ""
 
     @classmethod
     def decode(cls, data: bytes) -> Record:
