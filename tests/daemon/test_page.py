@@ -7,6 +7,7 @@ from selenium.webdriver.common.by import By
 
 from quorate import CommandFailed, Machine, Queue, command
 from quorate.client.client import Client
+from quorate.runtime.schedules import Progress
 from tests.browser.browsers import browser, prefer, resize
 from tests.bucket.conftest import bucket, s3_server
 from tests.support.daemon_cluster import hand_over, trio
@@ -331,6 +332,8 @@ def test_page_shows_troubled_jobs_and_groups_first_with_their_names_as_text(tmp_
     assert not page.elements(".store:not([hidden]), #bucket-card:not([hidden])")
 
     name = "z<img src=x>" + 150 * "z"
+    recovered = Progress("every 1 s", 10**13, failed_ms=1000, failures=2)
+    client.put("quorate/schedules/recovered", recovered.encode(), timeout=T)
     store_troubled_jobs(client, name)
     lose_results(client, 3)
     client.put(f"quorate/evictable/{name}/page", "", timeout=T)
@@ -346,7 +349,8 @@ def test_page_shows_troubled_jobs_and_groups_first_with_their_names_as_text(tmp_
         ("groups", ["tasks", "13.1 KiB", "16.0 KiB, shared", "3", "task results evicted: 3"]),
     ):
         assert page.run(f"return Array.from({table}.tBodies[0].rows[0].cells, (cell) => cell.textContent)") == cells
-    assert len(page.elements(".store:not([hidden]) tbody tr")) == 12 + 1 + 2
+    assert len(page.elements(".store:not([hidden]) tbody tr")) == 12 + 2 + 2
+    assert "(2 given up)" in page.text("#schedules tbody tr:last-child")
     assert page.text("#groups tbody tr:last-child th") == name
     resize(browser, *PHONE)
     assert page.run("return document.documentElement.scrollWidth") <= PHONE[0]

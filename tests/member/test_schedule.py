@@ -86,6 +86,7 @@ def test_failing_job_keeps_its_schedule_across_a_restart_and_shows_in_the_status
     assert datetime.fromisoformat(shown["last"]) in ticks
     report = "\n".join(map(str, _report(status, False).renderables))
     assert f"schedule job (every 0.2 s): last {shown['last']} (failed)" in report
+    assert f"; {shown['failures']} given up, most recently {shown['last']}" in report
 
 
 def test_cancelled_tick_runs_again(tmp_path):

@@ -223,7 +223,8 @@ def _bucket(nodes: list[dict[str, Any]], leading: dict[str, Any] | None) -> Iter
 def _schedule(each: dict[str, Any]) -> Text:
     last = "never run" if each["last"] is None else f"last {each['last']}{' (failed)' * each['failed']}"
     upcoming = f"{'running' if each['running'] else 'next'} {each['next']}"
-    return Text(one_line(f"schedule {each['name']} ({each['when']}): {last}, {upcoming}"))
+    failures = f"; {each['failures']:,} given up, most recently {each['last_failed']}" if each.get("failures") else ""
+    return Text(one_line(f"schedule {each['name']} ({each['when']}): {last}, {upcoming}{failures}"))
 
 
 def _row(each: EndpointStatus, leading: dict[str, Any] | None) -> list[str | Text]:

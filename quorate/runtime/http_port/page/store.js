@@ -44,10 +44,11 @@ function queueCells({ ready, delayed, running, dead, oldest_ms: oldestMs }, now)
   return [...counts, cell(number(dead), dead > 0 && "grave"), cell(oldestMs ? duration(now - oldestMs) : "–")];
 }
 
-function scheduleCells({ when, last, failed, next, running, succeeded }, now) {
+function scheduleCells({ when, last, failed, failures, next, running, succeeded }, now) {
   const success = succeeded ?? (failed ? null : last); // release 0.3 records only when the tick was due
   const since = success ? ago(now - Date.parse(success)) : "–";
-  return [cell(when), failed ? cell(success ? `${since} (failing)` : "failing", "grave") : cell(since), tickCell(now - Date.parse(next), running)];
+  const recovered = failures ? `${since} (${number(failures)} given up)` : since;
+  return [cell(when), failed ? cell(success ? `${since} (failing)` : "failing", "grave") : cell(recovered), tickCell(now - Date.parse(next), running)];
 }
 
 function tickCell(lateMs, running) {
