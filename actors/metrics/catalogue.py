@@ -236,7 +236,7 @@ SECTIONS = {
             "Time since the earliest unfinished tick was due, whether or not it has begun; 0 if none is due.",
             ("schedule",),
         ),
-        Metric("schedule_failing", GAUGE, "Whether the last tick raised or was given up: 1 or 0.", ("schedule",)),
+        Metric("schedule_failing", GAUGE, "Whether the last tick was given up: 1 or 0.", ("schedule",)),
     ),
     "Snapshots": (
         Metric("snapshot_taken_total", COUNTER, "Snapshots that the member has taken of its state machine."),

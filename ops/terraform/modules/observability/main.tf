@@ -117,7 +117,7 @@ locals {
       silence   = "notBreaching"
     }
     schedule-failing = {
-      text      = "The last tick of a schedule raised an exception, or was given up. ${local.runbook}#failing-schedule."
+      text      = "The last tick of a schedule was given up after three attempts. ${local.runbook}#failing-schedule."
       metric    = "schedule_failing"
       statistic = "Maximum"
       fires     = "GreaterThanThreshold"

@@ -214,7 +214,7 @@ groups:
           severity: warning
         annotations:
           summary: "Schedule {{ $labels.schedule }} in {{ $labels.job }} is failing"
-          description: Its last tick raised an exception, or was given up.
+          description: Its last tick was given up after three attempts.
           runbook_url: docs/runbook.md#failing-schedule
 
       - alert: QuorateFramesRefused
