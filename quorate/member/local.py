@@ -18,6 +18,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
+from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.errors import QuorateError, ReadFailed, UsageError
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
@@ -74,17 +75,22 @@ class LocalState:
         return replica
 
     def recent_store(self, max_staleness_s: float) -> Callable[[bytes], bytes | None] | None:
-        """Return a function that reads a key, or None if this process has no state that recent. This does not wait."""
+        """Return a function that reads a key, or None if this process has no state that recent.
+
+        This does not wait, except in a test: that may have moved the clock, which only a request brings into the log.
+        """
         try:
             process = self._running()
+            if process.settings.is_temporary:
+                _in_background(
+                    partial(process.core.read, StoreBytes(kv_commands.get(b"any")), consistency=LINEARIZABLE)
+                )
             replica = process.replica()
         except QuorateError:
             return None
         if replica is None:
             if not process.settings.is_guest:  # a command that reads a few keys should not fetch the whole state
                 background.call_soon(process.attachment.ask_for_copy)
-            return None
-        if process.settings.is_temporary:  # its test may have moved the clock, which only a request brings into the log
             return None
         staleness_s = process.staleness_s
         if staleness_s is None or staleness_s > max_staleness_s:
