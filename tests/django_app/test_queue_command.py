@@ -6,7 +6,7 @@ import pytest
 
 from tests.django_app.shop import production
 
-pytestmark = pytest.mark.contract("J4")
+pytestmark = [pytest.mark.extended, pytest.mark.contract("J4")]
 
 QUEUE = "tasks.default.default"
 SETTINGS = """
@@ -56,7 +56,6 @@ def test_failed_tasks_are_shown_and_run_again_in_dev_mode(project):
     assert "charged 0\ncharged 1\ncharged 2\n" in project.manage("quorate_worker", "--burst")
 
 
-@pytest.mark.extended
 def test_server_needs_no_client_port(project):
     variables = production(project)
     server = project.start("manage.py runserver --noreload 127.0.0.1:{port}", **variables)
@@ -73,7 +72,6 @@ def test_server_needs_no_client_port(project):
     assert project.manage("quorate_worker", "--burst", **variables).startswith("charged 1\n")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("arguments", "status", "message"),
     [
@@ -90,7 +88,6 @@ def test_mistakes_are_explained(project, arguments, status, message):
     assert "Traceback" not in output
 
 
-@pytest.mark.extended
 def test_missing_cluster_is_explained(project):
     assert "Traceback" not in project.manage("quorate_queue", "list", status=3, **production(project))
 
