@@ -25,7 +25,7 @@ class Answer(NamedTuple):
     """The result of a command.
 
     Attributes:
-        is_found: False if there is no such queue or dead letter.
+        is_found: False if the queue to show, or the dead letter that was named, does not exist.
     """
 
     fields: dict[str, Any]
@@ -61,7 +61,7 @@ class Queues:
         """Describe a queue, its oldest job, and up to `limit` dead letters."""
         jobs = StoredJobs(self._calls._async, name)
         if not self._exists(jobs):
-            return _no_queue(name, found=False)
+            return Answer({"queue": name, "found": False}, [f"there is no queue {name}"], is_found=False)
         records = run(jobs.records(self._timeout))
         dead = run(jobs.dead(self._timeout))
         counts = {state: len(found) for state, found in records.items()}
@@ -92,9 +92,9 @@ class Queues:
         return self._cleared(jobs, id, "discarded", run(jobs.discard_dead(id, self._timeout)))
 
     def _cleared(self, jobs: StoredJobs, id: str | None, verb: str, count: int) -> Answer:
-        if not count and not self._exists(jobs):
-            return _no_queue(jobs.name, **{verb: 0})
         fields = {"queue": jobs.name, verb: count}
+        if not count and not self._exists(jobs):  # with --all, a script has what it wants
+            return Answer(fields, [f"{verb} 0: there is no queue {jobs.name}"], is_found=id is None)
         if count or id is None:
             return Answer(fields, [f"{verb} {count}"])
         text = f"there is no dead letter {id}"
@@ -127,10 +127,6 @@ class Queues:
             "preview": (call or repr(value))[:MAX_PREVIEW],
             "error": record.error or None,
         }
-
-
-def _no_queue(name: str, **fields: object) -> Answer:
-    return Answer({"queue": name, **fields}, [f"there is no queue {name}"], is_found=False)
 
 
 def _as_call(value: Any) -> str | None:

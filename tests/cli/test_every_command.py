@@ -65,6 +65,7 @@ ONLINE = """
 5 member remove n1
 5 transfer n9
 1 queue show mail
+0 queue list
 0 queue requeue mail --all
 0 queue discard mail --all
 0 quota set 64MiB

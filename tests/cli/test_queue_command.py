@@ -11,7 +11,7 @@ def test_queue_is_shown_and_its_dead_letters_are_requeued_or_discarded(tmp_path,
     endpoints = ",".join(endpoints_of(cluster(closing, tmp_path)))
     shell = Shell("--endpoints", endpoints, "--timeout", "30")
     assert shell("queue", "list") == "there are no queues\n"
-    assert shell("queue", "requeue", "mail", "--all", code=1) == "there is no queue mail\n"
+    assert shell("queue", "requeue", "mail", "--all") == "requeued 0: there is no queue mail\n"
     assert shell("queue", "show", "mail", code=1) == "there is no queue mail\n"
     with Client(endpoints) as client:
         queue = Queue(client, "mail", attempts=1, ttl=600)

@@ -75,7 +75,7 @@ def test_server_needs_no_client_port(project):
 @pytest.mark.parametrize(
     ("arguments", "status", "message"),
     [
-        ("requeue tasks.default --all", 1, "there is no queue tasks.default"),
+        ("show tasks.default", 1, "there is no queue tasks.default"),
         ("requeue tasks.default.default", 2, "ID --all is required"),
         ("show a/b", 2, "without a slash"),
         ("show mail --limit -1", 2, "invalid count value"),
