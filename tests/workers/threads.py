@@ -143,7 +143,7 @@ def _is_child_of_master():
 def simulated_threads(now_s, write):
     """Return a context in which the member's modules get their threads, clock and process from the simulator."""
     threading = SimpleNamespace(Thread=Thread, Event=Event, current_thread=getcurrent)
-    time = SimpleNamespace(monotonic=now_s)
+    clocks = SimpleNamespace(monotonic_s=now_s)
     os = SimpleNamespace(getpid=_in_threads(lambda: getcurrent().app.pid, lifecycle.os.getpid), write=write)
     replaced = {
         background: {
@@ -153,7 +153,7 @@ def simulated_threads(now_s, write):
             "gevent": SimpleNamespace(spawn=_in_threads(_spawn, background.gevent.spawn)),
         },
         lifecycle: {
-            "time": time,
+            "clocks": clocks,
             "os": os,
             "gevent": SimpleNamespace(sleep=sleep),
             "log_queue": SimpleNamespace(
@@ -163,11 +163,11 @@ def simulated_threads(now_s, write):
             "is_child_of_master": _in_threads(_is_child_of_master, lambda: False),
             "is_child_of_reloader": _in_threads(lambda: getcurrent().app.reloader is not None, lambda: False),
         },
-        base: {"time": time},
-        changes: {"time": time, "threading": threading, "Event": Event},
+        base: {"clocks": clocks},
+        changes: {"clocks": clocks, "threading": threading, "Event": Event},
         dispatch: {"os": os},
         leadership: {"threading": threading},
-        member: {"time": time},
+        member: {"clocks": clocks},
     }
     patches = ExitStack()
     for module, names in replaced.items():
