@@ -98,7 +98,7 @@ class Workforce:
             shift.resume()
 
     def pause(self) -> None:
-        """Like `stop`, for a process that has been told to stop. Call this and the next three on the home loop."""
+        """Like `stop`, for a process that has been told to stop. Call this and the next five on the home loop."""
         if (shift := self._shifts.get(this_process())) is not None:
             shift.pause()
 
@@ -114,6 +114,16 @@ class Workforce:
     @property
     def has_pending_writes(self) -> bool:
         return any(consumer.has_pending_writes for consumer in self._active())
+
+    @property
+    def has_busy_pool(self) -> bool:
+        """Whether a pool holds a job, or may be about to."""
+        return any(each.policy.is_pool and (each.has_jobs or each.has_pending_writes) for each in self._active())
+
+    @property
+    def served_queues(self) -> list[str]:
+        """The names of the queues whose pools are at work, and have not begun to stop."""
+        return sorted(each.policy.name for each in self._active() if each.policy.is_pool and not each.group.is_stopping)
 
     def _active(self) -> list[Consumer]:
         shift = self._shifts.get(this_process())

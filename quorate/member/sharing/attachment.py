@@ -94,6 +94,7 @@ class Attachment(MemberConnections, Receiver):
         schema: the schema in force when it attached, if the machine is typed.
         copy: the copy, once it is restored.
         readable: the same, while local reads may use it. Any thread may read this.
+        served_queues: returns the names of the queues whose jobs the owner may leave to this process.
     """
 
     def __init__(
@@ -112,6 +113,7 @@ class Attachment(MemberConnections, Receiver):
         self.refusal = ""
         self.schema = b""
         self.readable: Copy | None = None
+        self.served_queues: Callable[[], list[str]] = list
         self._launcher = launcher
         self._loop = launcher.loop
         self._code = code
@@ -126,7 +128,8 @@ class Attachment(MemberConnections, Receiver):
         self._is_guest = settings.is_guest
         self._tenure: Tenure | None = None
         self._ran = 0  # the last token with which this process was allowed to run jobs
-        self._was_candidate = False  # whether it has ever had jobs; only then does it answer reports
+        self._was_candidate = False  # whether it has ever had jobs or queues; only then does it answer reports
+        self._told_queues: list[str] = []  # as the present owner knows them
 
         self._copying = Copying.UNWANTED
         self.copy: Copy | None = None
@@ -140,6 +143,7 @@ class Attachment(MemberConnections, Receiver):
         """Use a new connection to an owner, which speaks first."""
         self.pipe = pipe
         self._owner_index = 0
+        self._told_queues = []
         self._hello = ("hello", edition, joined_ms)
         pipe.open(self)
 
@@ -204,6 +208,7 @@ class Attachment(MemberConnections, Receiver):
             node.configuration = Configuration.decode(node.encoded_configuration)
         self._follow_state()
         self._follow_tenure()
+        self._report_queues()
         self._report_jobs()
         self.follow_role()
         node.signals.role.fire()
@@ -292,6 +297,13 @@ class Attachment(MemberConnections, Receiver):
         if is_new_grant:
             self._ran = token
         self._jobs.publish(self._tenure, is_granted=is_new_grant)
+
+    def _report_queues(self) -> None:
+        """Tell the owner which queues it may leave to this process (contract Q6). It cannot count on a guest."""
+        queues = [] if self._is_guest else self.served_queues()
+        if queues != self._told_queues and self.tell("queues", queues):
+            self._told_queues = queues
+            self._was_candidate = True
 
     def _report_jobs(self) -> None:
         """Answer a report. The owner gives the jobs only to a process that keeps answering (contract H12)."""

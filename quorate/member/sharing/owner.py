@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
 UNREADY_POLL_S = 0.05
 REATTACH_MS = 500  # after a takeover, jobs wait this long for the other processes
+MAX_SILENT_S = 10.0  # until the owner takes a sibling's queues; long, since a job that holds the GIL silences it too
 FEED_PAUSE_S = 0.0005  # between two messages of a long feed, which leaves the loop to the node
 MAX_ATTACHED = 1024
 
@@ -52,7 +53,7 @@ class Readiness(NamedTuple):
 
 @dataclass(eq=False)
 class Candidate:
-    """What the owner knows about the leader-only jobs of one process.
+    """What the owner knows about the leader-only jobs and the queues of one process.
 
     Attributes:
         joined_ms: when the process first ran the member, or attached to it.
@@ -62,6 +63,7 @@ class Candidate:
         done: the last token with which it has promised to start no more jobs.
         silent_s: for how long it has left reports unanswered. The owner's own pauses do not count.
         parent: see `Roster.lineage`.
+        queues: those whose jobs it takes, if it has the owner's edition.
     """
 
     joined_ms: int = 0
@@ -71,6 +73,7 @@ class Candidate:
     done: int = 0
     silent_s: float = 0.0
     parent: int = 0
+    queues: frozenset[str] = frozenset()
 
 
 class Owner:
@@ -149,6 +152,13 @@ class Owner:
         drained = {each.drained_pid for each in self.attached}
         is_draining = any(each.role is Role.STOPPING and each.pid not in drained for each in others)
         return Workers.DRAINING if is_draining else Workers.NONE
+
+    def has_sibling_for(self, queue: str) -> bool:
+        """Whether another process takes a queue's jobs, which here would compete with the member for the GIL (Q6)."""
+        if self.runtime.clock.now_ms() < self._grants_from_ms and self._workers() is Workers.STAYING:
+            return True  # after a takeover, it has yet to attach and say so
+        candidates = (process.candidate for process in self.attached)
+        return any(queue in each.queues and each.silent_s <= MAX_SILENT_S for each in candidates)
 
     def accept(self, pipe: Pipe) -> None:
         """Serve a process that has connected."""
@@ -363,6 +373,7 @@ class AttachedProcess(Receiver):
         self._forwarding = owner.runtime.forwarding
         self._loop = owner.runtime.loop
         self._code = b""  # the fingerprint of its machine; empty until it has said hello
+        self._has_owners_edition = False
         self._streams: dict[str, int] = {}  # by member
         self._feed: Feed | None = None
         self._outbox: list[Message] = []  # results, which wait for the next `flush`
@@ -382,7 +393,9 @@ class AttachedProcess(Receiver):
         pipe.send(("welcome", VERSION, self._forwarding.member, schema))
 
     def on_hello(self, edition: Sequence[Any], joined_ms: int) -> None:
-        self._code = Edition(*edition).code
+        theirs = Edition(*edition)
+        self._code = theirs.code
+        self._has_owners_edition = theirs.matches(self._owner.edition)
         self.candidate.joined_ms = joined_ms
         self._owner.check()  # the process's start waits for its first report
 
@@ -394,6 +407,10 @@ class AttachedProcess(Receiver):
 
     def on_drained(self, pid: int) -> None:
         self.drained_pid = pid
+
+    def on_queues(self, names: Sequence[str]) -> None:
+        if self._has_owners_edition:  # another release may be unable to decode the jobs
+            self.candidate.queues = frozenset(names)
 
     def on_jobs(self, is_willing: bool, is_busy: bool, done: int) -> None:
         candidate = self.candidate
