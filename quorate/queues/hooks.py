@@ -7,6 +7,7 @@ from collections.abc import Callable
 from inspect import isawaitable, iscoroutine
 from typing import Any
 
+from quorate.actors.runtime import forks
 from quorate.raft.errors import InvalidConfig
 
 from . import child_processes
@@ -16,6 +17,8 @@ Hook = Callable[[Any], object]
 
 _before: list[Hook] = []
 _after: list[Hook] = []
+_running: dict[int, object] = {}  # a mark for each job and tick, by its id, which a later one may get too
+forks.on_fork(_running.clear)
 
 
 def before_job[H: Hook](hook: H) -> H:
@@ -51,6 +54,11 @@ def after_job[H: Hook](hook: H) -> H:
     return hook
 
 
+def running() -> set[object]:
+    """Return a mark for each job and tick that runs in this process. Any thread may ask."""
+    return set(_running.copy().values())
+
+
 async def before(subject: object, *, is_async: bool, is_borrowed: bool = False) -> None:
     """Prepare for a job or a tick. Call `after` in the same thread or task, even if this raises.
 
@@ -58,6 +66,7 @@ async def before(subject: object, *, is_async: bool, is_borrowed: bool = False) 
         is_async: whether the job runs on an asyncio loop. Otherwise this never suspends.
         is_borrowed: whether the thread or task is the user's, as in a `take` block.
     """
+    _running[id(subject)] = object()
     child_processes.enter_job()
     if _uses_django():
         from . import django_connections
@@ -69,6 +78,7 @@ async def before(subject: object, *, is_async: bool, is_borrowed: bool = False) 
 
 async def after(subject: object, *, is_async: bool, is_borrowed: bool = False) -> None:
     """Clean up after a job or a tick, and log any errors."""
+    _running.pop(id(subject), None)
     child_processes.leave_job()
     for hook in reversed(_after):
         try:
