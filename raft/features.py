@@ -81,7 +81,8 @@ class Features:
     @property
     def offered(self) -> int:
         """The highest level that this node agrees to."""
-        return (self._node.configuration if self.is_held else self._node.config).feature_level
+        node = self._node
+        return (node.configuration if self.is_held or node.is_stand_in else node.config).feature_level
 
     def check(self, configuration: "Configuration") -> None:
         """Stop the node if it does not support the configuration's feature level.

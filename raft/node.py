@@ -67,8 +67,10 @@ class Node:
         tracer: creates events for observers; creates none until `tracer.listen` is called.
         yield_reason: why a server refuses commands and reads, if its cluster arose by accident (contract M19).
         is_cleared: False while a server has yet to learn that its cluster may serve from its bucket (contract M28).
+        is_stand_in: whether a command runs this node in its server's absence, and so must deploy nothing (contract J1).
     """
 
+    is_stand_in = False
     yield_reason = ""
     is_cleared = True
 
@@ -154,11 +156,11 @@ class Node:
         """Whether the cluster must not serve, because another may have taken its place (contract M27, M28)."""
         return not self.is_cleared or self.configuration.stop_index > 0
 
-    def may_propose(self) -> bool:
+    def may_propose(self, data: bytes = b"") -> bool:
         """Whether `propose` is allowed."""
         if self.is_held():
             return False
-        return self.gate is None or bool(self.gate.may_propose())  # type: ignore[attr-defined]  # see `gate`
+        return self.gate is None or bool(self.gate.may_propose(data))  # type: ignore[attr-defined]  # see `gate`
 
     def propose(self, data: bytes, now: int) -> int:
         """Append a command to the log, if this node leads.
@@ -174,7 +176,7 @@ class Node:
             ProposalRefused: `NotLeader`, `Overloaded`, `NoSpace`, `EntryTooLarge` or `InvalidCommand`; the log is
                 unchanged.
         """
-        if not self.may_propose():
+        if not self.may_propose(data):
             raise NotLeader(None)
         return self._as_leader(now).propose(data, self.now)
 

@@ -66,6 +66,7 @@ class NodeActor(GeventActor, NodeView):
         notes, accepted, make_spare, label: for a typed machine; see `Guards`.
         runner, wall: gevent and the system's wall clock if None. With another runner, start the node through that.
         new_store: see `store_beside`.
+        is_stand_in: see `Node`.
 
     Raises:
         InvalidConfig: the id is not a member.
@@ -100,6 +101,7 @@ class NodeActor(GeventActor, NodeView):
         new_store: Callable[[StateMachine], KeyValue | None] = store_beside,
         make_spare: Callable[[], SessionMachine] | None = None,
         label: str | None = None,
+        is_stand_in: bool = False,
     ) -> None:
         self._runner = runner = runner or GeventRunner()
         super().__init__()
@@ -119,6 +121,8 @@ class NodeActor(GeventActor, NodeView):
         self._on_down = on_down
         self._failure: str | None = None
         self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
+        if is_stand_in:
+            self._node.is_stand_in = True
         monitors = Monitors(
             guard=MachineGuard,
             measure=None if metrics is None else metrics.commands.measured,

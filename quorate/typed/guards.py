@@ -264,6 +264,11 @@ class Guards(CheckedMachine):
             return False
         return self.replay.is_verified() and not self.replay.has_skipped and not self.migration.is_unchecked
 
+    def may_report_schema(self) -> bool:
+        """Like `may_report_class`, for the schema. That of a stand-in counts only if its code is in force."""
+        is_in_force = bool(self._release.code) and not self._release.is_foreign
+        return (is_in_force or not self._node.is_stand_in) and self.may_report_class()
+
     @property
     def awaits_first_switch(self) -> bool:
         """Whether this leader must hold its callers' commands, since the log does not yet say whose code runs them."""

@@ -1,6 +1,7 @@
 """Keeps linearizable reads and backups away from a provisional state (contract T5)."""
 
 from ..errors import ReadFailed
+from ..machines.kv_commands import usage
 from ..members.releases import PROVISIONAL
 from .machine_reads import MachineReads, fail
 from .requests import Read, ReadAll
@@ -29,7 +30,7 @@ class CertainReads(MachineReads):
 
     def serve_some(self) -> None:
         """Serve the ready reads, if the state allows that."""
-        if self._typed.release.trust.is_authoritative or self._can_serve():
+        if self._typed.release.trust.is_authoritative or self._can_serve() or self._can_serve_store():
             super().serve_some()
             return
         config = self._node.config
@@ -72,6 +73,16 @@ class CertainReads(MachineReads):
     def _why_not_served(self) -> str:
         pending_switch = self._machine.rollout.pending_switch
         return f"{PROVISIONAL}, and {pending_switch}" if pending_switch else PROVISIONAL
+
+    def _can_serve_store(self) -> bool:
+        """Whether this is a stand-in whose ready reads are all for the store; see `stand_in.py`."""
+        if not self._node.is_stand_in or self._typed.release.trust.is_lost:
+            return False
+        if not all(isinstance(read, (Read, ReadAll)) for read in self.ready):
+            return False
+        queries = [read.queries if isinstance(read, ReadAll) else [read.query] for read in self.ready]
+        probe = usage()  # with which a client finds out where the store is; the machine rejects it in any state
+        return all(query == probe or self._machine.sessions.is_for_store(query) for each in queries for query in each)
 
     def _can_serve(self) -> bool:
         if self._node.snapshots.restoring is not None:

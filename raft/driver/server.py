@@ -337,7 +337,7 @@ class TypedActor(SharingActor):
         self._wall_clock = WallClock(node, machine.wall, sessions.typed.uses_clock)
         if hasattr(sessions, "store_only"):
             duties = [MachineAddition(node, sessions, duties[0], self._wall_clock)] + duties[1:]
-        schemas = SchemaChanges(node, sessions, machine.may_report_class, _may_raise(machine, ports[0]))
+        schemas = SchemaChanges(node, sessions, machine.may_report_schema, _may_raise(machine, ports[0]))
         comparison = ChecksumComparison(node, sessions)
         reads = CertainReads(node, machine, features["is_late"], sessions.typed)
         fetch = StateFetch(node, snapshots, self._restore_fetched)
@@ -390,7 +390,7 @@ class TypedActor(SharingActor):
         self._rollout.stay()
         self.last_snapshot.cancel()
 
-    def may_propose(self) -> bool:
+    def may_propose(self, data: bytes) -> bool:
         """No last snapshot would cover an entry of the leader's own duties either, and any entry may fire an alarm."""
         is_stopping = self.last_snapshot.is_stopping and self.node.leading is not None
         return not is_stopping and bool(self._rollout.may_append())
@@ -426,7 +426,10 @@ class TypedActor(SharingActor):
             return False
         if super()._must_hold(now):
             return not (self.node.features.is_held and self._machine.trials.level_problem)
-        return bool(self._machine.awaits_first_switch) or not self._rollout.may_append()
+        return bool(self._machine.awaits_first_switch) or not self._may_append()
+
+    def _may_append(self) -> bool:
+        return bool(self._rollout.may_append())
 
     def _apply(self, entries) -> None:
         """Apply the leading commands, or else one entry that may need the whole state. The others wait a batch."""
@@ -634,7 +637,12 @@ def server_actor(
         from .movable_time import MovableTimekeeper
 
         new_timekeeper = MovableTimekeeper
-    return (SharingActor if sessions is None else TypedActor)(
+    kind: "type[SharingActor]" = SharingActor if sessions is None else TypedActor
+    if sessions is not None and node.is_stand_in:
+        from .stand_in import StandInActor
+
+        kind = StandInActor
+    return kind(
         lock,
         node,
         clock,

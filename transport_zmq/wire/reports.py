@@ -69,6 +69,7 @@ class Standing(Flag):
     KEEPS_BUCKET = 1 << 14  # it has `bucket`
     UNCLEARED = 1 << 15  # it has yet to learn that its cluster may serve from that
     MAY_LEAVE = 1 << 16  # it leads, and the voters that are stopping need not wait for the cluster's last stop
+    STANDS_IN = 1 << 17  # a command runs it, in its server's absence
 
 
 _KNOWN_FLAGS = sum(each.value for each in Standing)

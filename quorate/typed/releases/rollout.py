@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from quorate.raft.driver.certain_reads import CertainReads
     from quorate.raft.driver.sliced_work import SlicedWork
     from quorate.raft.driver.snapshot_schedule import SnapshotScheduler
+    from quorate.raft.leader import Leader
     from quorate.raft.members.state_transfer import StateFetch
     from quorate.raft.node import Node
 
@@ -127,13 +128,23 @@ class Rollout:
         node = self._node
         if node.leading is None or node.configuration.feature_level < RELEASE_LEVEL:
             return True
-        switching = self._begin_switching() if self._last_plan.target else self._current_switching()
-        is_fenced = switching is not None and switching.is_fenced()
-        if is_fenced or node.log.readable_index < node.leading.first_index or not self._release.trust.is_authoritative:
+        if not (self._is_open(node.leading) and self._release.trust.is_authoritative):
             return False
         if self._release.code:
             self.open_term = node.term
         return True
+
+    def may_append_for_store(self) -> bool:
+        """Whether this stand-in leads without the code in force, and may append a command for the store."""
+        leader = self._node.leading
+        release = self._release
+        return leader is not None and release.is_foreign and not release.trust.is_lost and self._is_open(leader)
+
+    def _is_open(self, leader: Leader) -> bool:
+        """Whether no switch is in progress, and the leader has applied the entries of earlier terms."""
+        switching = self._begin_switching() if self._last_plan.target else self._current_switching()
+        is_fenced = switching is not None and switching.is_fenced()
+        return not is_fenced and self._node.log.readable_index >= leader.first_index
 
     def successor(self) -> str | None:
         """Return the member that should lead next, if the rollout decides that."""
@@ -397,7 +408,7 @@ class Rollout:
     def _report(self) -> Report:
         """Return the report without its large fields, which `_detailed` adds."""
         release = self._release
-        report = Report(release.own_code, release.own.label or "", self._is_leaving)
+        report = Report(release.own_code, release.own.label or "", self._is_leaving or self._node.is_stand_in)
         if self._node.snapshots.restoring is not None or not release.code:
             return report
         report = report._replace(
@@ -433,10 +444,12 @@ class Rollout:
         assert release.digest is not None
         self._guard.recorder.flush()
         evidence = self._guard.evidence
+        # The leader adopts the shortest replay, which must not be that of a stand-in with code that no server has.
+        is_stray = self._node.is_stand_in and self._current_plan().target != release.own_code
         at_fence = AtFence(
             state=release.digest.finish(),
             results=release.digest.results,
-            base_index=release.trust.base_index,
+            base_index=0 if is_stray else release.trust.base_index,
             contradiction=release.trust.contradiction,
             has_disagreed=release.has_disagreed,
             recorded=latest(evidence.recorded),
