@@ -551,6 +551,10 @@ class Lifecycle:
         settings = self.settings
         if settings.is_dev or not settings.is_guest or self._ports.dialer is None:
             return Process, self._ports.rendezvous(settings.data_dir)
+        if settings.is_stand_in:
+            from .guests.stand_in import StandInProcess, StandInSearch
+
+            return StandInProcess, StandInSearch(settings, ports, self._ports.dialer(settings))
         from .guests.process import GuestProcess
         from .guests.search import Search
 

@@ -117,6 +117,10 @@ class _Site:
 def _claim(settings: Settings, ports: Ports, has_metrics: bool, resources: ExitStack) -> _Site:
     """Check the settings, and bind every socket. A start that fails here leaves no data in a new directory."""
     machine: StateMachine | None = ports.new_machine()
+    if settings.is_stand_in:
+        from .stand_in import check_directory
+
+        check_directory(ports.directory)
     carry_out_order(ports.directory)
     beginning = Beginning.of(settings, ports.directory.identity())
     if beginning.is_witness:
@@ -185,6 +189,10 @@ def _build(
     node = supervisor.start()
     resources.callback(supervisor.crash_if_running)
     events.subscribe(supervisor.observe)
+    if settings.is_stand_in:
+        from .stand_in import check_node
+
+        check_node(settings, node)
 
     addresses = MemberAddresses(settings, ports, peers, node, supervisor)
     resources.callback(addresses.close)
@@ -285,6 +293,7 @@ def _load_node(
         notes=resources.enter_context(closing(ports.directory.notes())),
         accepted=settings.accept_changes,
         label=settings.release,
+        is_stand_in=settings.is_stand_in,
     )
 
 

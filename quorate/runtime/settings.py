@@ -138,6 +138,7 @@ class Settings:
     may_bootstrap: bool = True  # whether empty members may create a cluster without `quorate init`
     is_embedded: bool = False  # whether the member runs inside a host program
     is_guest: bool = False  # whether this process only uses the cluster, and is no replica
+    is_stand_in: bool = False  # whether this guest runs its host's existing member while no server does
     is_dev: bool = False  # whether it is in dev mode, without a peer port and with small log segments
     is_temporary: bool = False  # whether its data is deleted when it stops
     machine_class: Callable[[], Any] | None = None  # passed by a host program; takes precedence over `machine`

@@ -74,6 +74,11 @@ class Search:
         has_hope = any(each is None or isinstance(each, TurnedAway) for each in outcomes)
         return bool(outcomes) and not has_hope and not self.cluster
 
+    @property
+    def _has_tried_all(self) -> bool:
+        """Whether every address has failed since the guest last had a member."""
+        return bool(self._outcomes) and None not in self._outcomes.values() and self._found is None
+
     def remember(self, node: ReportedNode) -> None:
         """Record the cluster, the applied index and the addresses that the guest's current member has reported.
 
@@ -96,7 +101,7 @@ class Search:
         """Return a pipe if there is one, and otherwise try each address that is due."""
         pipe = self._connect_locally() or self._take_found()
         if pipe is not None:
-            self.close()
+            self.end_attempts()
             return pipe
         for text in self._shuffled([*self._configured, *self._members]):
             with suppress(InvalidAddress):  # a board's, or none
@@ -104,7 +109,9 @@ class Search:
         return None
 
     def close(self) -> None:
-        """End all attempts."""
+        self.end_attempts()
+
+    def end_attempts(self) -> None:
         while self._tasks:
             _, stop = self._tasks.popitem()
             stop()
@@ -143,7 +150,7 @@ class Search:
             self._tasks[address] = self._loop.spawn(partial(self._attempt, address))
 
     async def _attempt(self, address: Address) -> None:
-        outcomes = self._outcomes  # a task that `close` has stopped may still take a step
+        outcomes = self._outcomes  # a task that `end_attempts` has stopped may still take a step
         try:
             await (self._visit(address) if address.is_literal else self._resolve(address))
         except NotReached as error:

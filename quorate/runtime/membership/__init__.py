@@ -22,6 +22,7 @@ These modules use only the member's loop and ports, so the simulator runs them a
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorate.actors.log import logger
@@ -78,6 +79,12 @@ class Membership:
         self._yielding = Yielding(parts, census, self.origin)
         self._absent = AbsentVoters(parts, self.joining, self._seats)
         self.tasks: list[Task] = [self.joining.run, self._watch]
+        if settings.is_stand_in:
+            from quorate.runtime.stand_in import pass_on_leadership
+
+            if not settings.replicas:  # with them, a member needs `Joining` to find the others and regain its seat
+                self.tasks.remove(self.joining.run)
+            self.tasks.append(partial(pass_on_leadership, parts, census))
         self.keeper: Keeper | None = None
         if settings.bucket:
             from quorate.runtime.bucket.keeper import Keeper  # most members have no bucket
@@ -199,6 +206,8 @@ class Membership:
         standing = self._attendance.standing(receiver, may_take_seat=self.joining.may_take_seat)
         if self.keeper is not None:
             standing |= self.keeper.standing()
+        if self._parts.settings.is_stand_in:
+            standing |= Standing.STANDS_IN
         if not self.joining.is_listed:
             standing |= Standing.UNLISTED
         if self.joining.misses_cluster:

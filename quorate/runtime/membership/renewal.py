@@ -164,8 +164,8 @@ class Renewal:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the replica is about to stop, or to renew its directory."""
-        return self.record.order is not None or self._is_stopping()
+        """Whether the replica is about to stop, or to renew its directory. A stand-in must start no cluster either."""
+        return self.record.order is not None or self._is_stopping() or self._settings.is_stand_in
 
     async def run(self) -> None:
         """Store each change of the record, and stop the node once the file has an order."""
