@@ -87,7 +87,7 @@ class Editions:
         return self._has_turn(gives_way=gives_way)
 
     def may_lock_as_guest(self) -> bool:
-        """Whether a guest in dev mode is alone. If it has had an owner, that one may only be restarting."""
+        """Whether a guest is alone. If it has had an owner, that one may only be restarting."""
         return not self._roster.present() and self._has_turn(gives_way=self._current is not None)
 
     def may_claim(self, running: Edition, role: Role) -> bool:

@@ -2,7 +2,7 @@
 
 `Process` holds what outlives a takeover. What it does at the moment is up to its `State`, which it replaces at each
 transition, as a node replaces its role. Whether it may run the member depends on its health, in `health.py`, and on its
-edition, in `editions.py`. A guest only attaches, unless it is alone in dev mode.
+edition, in `editions.py`. A guest only attaches, unless it is alone in dev mode, or stands in.
 
 | from      | when                                       | to        |
 |-----------|--------------------------------------------|-----------|
@@ -551,7 +551,7 @@ class Seeking(State):
         if not process.health.may_own:
             return False
         if process.settings.is_guest:
-            return process.settings.is_dev and process.editions.may_lock_as_guest()
+            return (process.settings.is_dev or process.settings.is_stand_in) and process.editions.may_lock_as_guest()
         return process.editions.may_lock()
 
     def _last_pid(self) -> int:

@@ -77,7 +77,7 @@ class View:
     Attributes:
         edition, successor: the owner's `Edition`, and that of the process to which it is handing over, if any.
         pid: the owner's process id.
-        is_guest: whether the owner is a lone guest in dev mode.
+        is_guest: whether the owner is a lone guest in dev mode, or a stand-in.
         cluster: the node's `root`.
         replaces: the ids of the clusters that `cluster` replaces; known even before that is.
         is_restarting: see `MemberRuntime`.
