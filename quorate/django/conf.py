@@ -6,6 +6,7 @@ import difflib
 import os
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +21,7 @@ from quorate.member.settings import KEYWORDS, misspelt_variables, settings_from
 from quorate.raft.errors import QuorateError
 from quorate.runtime.settings import Settings
 
-from .roles import is_production_server
+from .roles import is_production_server, may_stand_in
 
 KEYS = ["MACHINE", *(keyword.upper() for keyword in KEYWORDS)]
 # Any of these shows that a real cluster was meant, even if the others are missing.
@@ -66,6 +67,20 @@ def member_settings(*, is_guest: bool) -> Settings:
         return resolved
     # Outside the handler, or Django's error page would show the original's frames, with the secret.
     raise ImproperlyConfigured(f"Quorate's settings are wrong: {problem}")
+
+
+def guest_settings() -> Settings:
+    """Like `member_settings`, for a guest. A command that has all of a server's settings may stand in for it."""
+    guest = member_settings(is_guest=True)
+    if guest.is_dev or not may_stand_in():
+        return guest
+    try:
+        server = member_settings(is_guest=False)
+    except ImproperlyConfigured:
+        return guest
+    # Probes and clients must not take it for the server, and only a deploy may accept a loss.
+    closed = replace(server, http=None, client_listen=None, statsd=None, accept_changes=(), bucket_accept_loss=False)
+    return replace(closed, is_guest=True, is_stand_in=True)
 
 
 def machine_class() -> Callable[[], Any] | None:

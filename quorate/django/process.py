@@ -6,7 +6,7 @@ import logging
 import threading
 from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from django.core.signals import request_started
 
@@ -17,7 +17,10 @@ from .servers import before_serving
 if TYPE_CHECKING:
     from django.core.checks import CheckMessage
 
+    from quorate.member.guests.stand_in import StandInProcess
     from quorate.member.member import Member
+
+RESTART_S = 60.0
 
 _member: Member | None = None
 _creating = threading.Lock()
@@ -29,6 +32,19 @@ def get_member() -> Member:
     if current() is Role.TEST:
         isolation.adopt(member)
     return member
+
+
+def call_timeout_s(usual_s: float) -> float:
+    """Return the timeout for a call of the cache or of `enqueue`.
+
+    After a full stop, a command must wait until a majority of the hosts runs a command or a server. It must wait again
+    whenever one of them passes from the one to the other.
+    """
+    lifecycle = get_member()._lifecycle
+    if not lifecycle.settings.is_stand_in:
+        return usual_s
+    process = cast("StandInProcess", lifecycle.started())
+    return max(usual_s, RESTART_S) if process.lacks_server else usual_s
 
 
 def _create_member() -> Member:

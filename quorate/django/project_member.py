@@ -13,7 +13,7 @@ from quorate.member.member import Member
 from quorate.member.settings import settings_from
 from quorate.runtime.settings import Settings
 
-from .conf import machine_class, member_settings
+from .conf import guest_settings, machine_class, member_settings
 from .isolation import isolation
 from .roles import Role, current
 
@@ -70,7 +70,7 @@ class ProjectMember(Member[Any]):
         role = current()
         if role is not Role.TEST:
             try:
-                return member_settings(is_guest=role is Role.GUEST)
+                return guest_settings() if role is Role.GUEST else member_settings(is_guest=False)
             except ImproperlyConfigured as error:
                 self._problem = str(error)
         return settings_from(None, {"guest": True}, environment={})  # these lead to no cluster

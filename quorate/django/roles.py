@@ -2,7 +2,7 @@
 
 The decision rests on which program sets Django up, as the call stack shows. Imported modules and inherited variables
 prove nothing: a shell may import `wsgi.py`, and a server may start a command. If in doubt, a process is a guest. That
-is the safe choice, since a guest never runs the member, and so cannot deploy its code by accident.
+is the safe choice, since a guest cannot deploy its code by accident.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ SERVERS = ("gunicorn", "uvicorn", "daphne", "granian", "hypercorn")
 SERVER_COMMANDS = ("runserver", "runserver_plus")
 TEST_RUNNERS = ("_pytest", "unittest.main", "django.test", "daphne.testing")
 TEST_COMMANDS = ("test", "testserver")
+# These run for as long as a server, and do not precede one. None is a script, or a web server that we do not know.
+_WAIT_FOR_SERVERS = (None, "quorate_worker", *SERVER_COMMANDS)
 
 
 class Role(Enum):
@@ -60,6 +62,11 @@ def is_production_server() -> bool:
     return _is_known_server() or chosen() is Role.SERVER
 
 
+def may_stand_in() -> bool:
+    """Whether this is a command that may run its host's member while no server is up (contract J1)."""
+    return _at_setup() is Role.GUEST and chosen() is not Role.GUEST and _management_command() not in _WAIT_FOR_SERVERS
+
+
 def is_called_by(*packages: str) -> bool:
     """Whether one of these packages or modules is on the call stack."""
     prefixes = tuple(f"{package}." for package in packages)
@@ -80,6 +87,7 @@ def _at_setup() -> Role:
     return Role.SERVER if _is_known_server() else Role.GUEST
 
 
+@cache  # the first call is at the setup, whose call stack it needs
 def _management_command() -> str | None:
     # Some projects' manage.py sets Django up by itself.
     program, *arguments = sys.argv or [""]
