@@ -16,7 +16,7 @@ from django.core.exceptions import SynchronousOnlyOperation
 from quorate.actors.errors import NotANumber
 from quorate.actors.runtime.loop import run
 from quorate.client.store.updates import read_session
-from quorate.django.process import get_member
+from quorate.django.process import call_timeout_s, get_member
 
 from . import entries, outages, sessions, writes
 from .options import Options, parse_options
@@ -309,7 +309,7 @@ class Cache(BaseCache):
 
     @property
     def _timeout_s(self) -> float:
-        return self.options.call_timeout_s
+        return call_timeout_s(self.options.call_timeout_s)
 
 
 def _blocking() -> FailFastCalls:
