@@ -121,8 +121,12 @@ class NodeActor(GeventActor, NodeView):
         self._on_down = on_down
         self._failure: str | None = None
         self._node = Node(id, configuration, config, restored, seed, clock.now_ms())
+        typed_actor = TypedActor
         if is_stand_in:
+            from quorate.raft.driver.stand_in import StandInActor
+
             self._node.is_stand_in = True
+            typed_actor = StandInActor
         monitors = Monitors(
             guard=MachineGuard,
             measure=None if metrics is None else metrics.commands.measured,
@@ -158,6 +162,7 @@ class NodeActor(GeventActor, NodeView):
             self.state_lock,
             runner.slicer(),
             wall=clock if hasattr(clock, "wall_ms") else wall,  # see `ClusterClock`
+            typed_actor=typed_actor,
         )
         self._timekeeper = self._raft.timekeeper
         self._raft.shared.on_unreadable = partial(_log_unreadable, id)

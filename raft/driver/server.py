@@ -610,7 +610,20 @@ def _may_raise(machine, clock):
 
 
 def server_actor(
-    node: Node, clock, timer, transport, storage, machine, observer, restorer, is_late, lock=None, slicer=None, *, wall
+    node: Node,
+    clock,
+    timer,
+    transport,
+    storage,
+    machine,
+    observer,
+    restorer,
+    is_late,
+    lock=None,
+    slicer=None,
+    *,
+    wall,
+    typed_actor: "type[TypedActor]" = TypedActor,
 ) -> SharingActor:
     """Return an actor that uses these ports (see `ports.py`).
 
@@ -637,12 +650,7 @@ def server_actor(
         from .movable_time import MovableTimekeeper
 
         new_timekeeper = MovableTimekeeper
-    kind: "type[SharingActor]" = SharingActor if sessions is None else TypedActor
-    if sessions is not None and node.is_stand_in:
-        from .stand_in import StandInActor
-
-        kind = StandInActor
-    return kind(
+    return (SharingActor if sessions is None else typed_actor)(
         lock,
         node,
         clock,
