@@ -7,7 +7,7 @@ import pytest
 
 from quorate.transport_zmq.security.secret import generate
 from tests.member.members import T, free_peers, ready
-from tests.member.test_stand_ins import NEW, OLD, site, stop
+from tests.member.stand_ins import NEW, OLD, site, stop
 from tests.support.daemons import CLEAN_ENV
 from tests.support.timeouts import run
 

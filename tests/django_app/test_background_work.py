@@ -2,8 +2,8 @@
 
 import pytest
 
+from tests.django_app.servers import GUNICORN, UWSGI
 from tests.django_app.shop import production
-from tests.django_app.test_servers import GUNICORN, UWSGI
 
 pytestmark = [pytest.mark.contract("J1"), pytest.mark.extended, pytest.mark.posix]
 

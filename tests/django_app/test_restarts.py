@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
+from tests.django_app.servers import GUNICORN
 from tests.django_app.shop import SELL, add_shop, production
-from tests.django_app.test_servers import GUNICORN
 
 pytestmark = [pytest.mark.contract("J1"), pytest.mark.extended, pytest.mark.posix]
 

@@ -6,17 +6,12 @@ import subprocess
 
 import pytest
 
+from tests.django_app.servers import GRACEFUL, GUNICORN, UWSGI
 from tests.django_app.shop import SELL, add_shop, has_data, pids, production
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.contract("J1")
 
-GUNICORN = "-m gunicorn mysite.wsgi --no-control-socket --timeout 600 --graceful-timeout 600 --bind 127.0.0.1:{port}"
-GRACEFUL = "--hook-master-start 'unix_signal:15 gracefully_kill_them_all'"
-UWSGI = (
-    "-c 'import pyuwsgi; pyuwsgi.run()' --module mysite.wsgi --master --need-app "
-    f"{GRACEFUL} --http-socket 127.0.0.1:{{port}}"
-)
 UVICORN = "-m uvicorn mysite.asgi:application --timeout-worker-healthcheck 60 --port {port}"
 RUNSERVER = "manage.py runserver 127.0.0.1:{port}"
 UNKNOWN = (

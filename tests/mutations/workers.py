@@ -38,7 +38,7 @@ WORKERS = (
     _bug("a report counts as contact", "owner", "current_ms=node.current_ms", "current_ms=self.readiness.at_ms"),
     _bug("starting last is a deploy", "editions", "self._holders_of(running, present)", "[]", _VISITS),
     _bug("a command deploys between two owners", "editions", "self._holders_of(last.edition, present)", "[]", _VISITS),
-    _bug("a guest takes the member", "process", "process.settings.is_dev and ", "", _SUCCESSION),
+    _bug("a guest takes the member", "process", "process.settings.is_dev or ", "True or ", _SUCCESSION),
     _bug("a guest holds a deploy up", "process", " and not self.settings.is_guest", "", _SUCCESSION),
     _bug("a master holds a deploy up", "editions", " and each.role is not Role.MASTER", "", _SCRIPTED),
     _bug("the old owner takes the member back", "editions", " and self._is_handed_over:", " and False:", _SCRIPTED),
