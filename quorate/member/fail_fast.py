@@ -6,29 +6,30 @@ the moment at which the member lost its leader. So they outlast an election, but
 
 from __future__ import annotations
 
+from typing import cast
+
 from quorate.actors.client.deadline import Deadline
 from quorate.client.core import Core
+from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.raft.driver.requests import LINEARIZABLE
 from quorate.raft.machines.kv import Result
 
-from .dispatch import MemberDispatcher
 from .links import MemberLinks
 
 
 class FailFastCalls(AsyncKeyValueCalls):
     """A member's calls, which raise `Unavailable` once it has been without a leader for longer than their timeout."""
 
-    _dispatcher: MemberDispatcher
-
     def __init__(self, calls: AsyncKeyValueCalls) -> None:
         super().__init__(calls._dispatcher, calls.loop)
 
     async def until_leader(self, timeout: float) -> float:
         """Wait until the member knows a leader, and return what is left of the timeout."""
-        if self._dispatcher.core.links.leader() is not None:
+        dispatcher = cast("Dispatcher[MemberLinks]", self._dispatcher)
+        if dispatcher.core.links.leader() is not None:
             return timeout
-        return await self._dispatcher.call(_until_leader, timeout, is_read=True)
+        return await dispatcher.call(_until_leader, timeout, is_read=True)
 
     async def _command(self, command: bytes, timeout: float) -> Result:
         return await super()._command(command, await self.until_leader(timeout))

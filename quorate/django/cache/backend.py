@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -184,10 +183,10 @@ class Cache(BaseCache):
     async def atouch(self, key: Any, timeout: Timeout = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         return await self._touch(await _awaitable(), key, timeout, version)
 
-    def incr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
+    def incr(self, key: Any, delta: int = 1, version: int | None = None) -> Any:
         return run(self._incr(_blocking(), key, delta, version))
 
-    async def aincr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
+    async def aincr(self, key: Any, delta: int = 1, version: int | None = None) -> Any:
         return await self._incr(await _awaitable(), key, delta, version)
 
     def delete(self, key: Any, version: int | None = None) -> bool:
@@ -237,7 +236,7 @@ class Cache(BaseCache):
             return await writes.touch(calls, self._key(key, version), self._ttl(timeout), self._timeout_s)
         return False
 
-    async def _incr(self, calls: AsyncKeyValueCalls, key: Any, delta: int, version: int | None) -> Any:
+    async def _incr(self, calls: AsyncKeyValueCalls, key: Any, delta: int, version: int | None) -> int | None:
         with self._ignoring_outage(outages.lost_writes, [key]):
             try:
                 total = await calls.incr(self._key(key, version), delta, create=False, timeout=self._timeout_s)
@@ -266,24 +265,19 @@ class Cache(BaseCache):
 
     # Outages
 
-    @contextmanager
     def _ignoring_outage(
         self,
         ignored: outages.Ignored,
         keys: Iterable[Any] = (),
         must_raise: Callable[[Any], bool] = sessions.is_only_copy,
-    ) -> Iterator[None]:
-        """With `IGNORE_EXCEPTIONS`, count and suppress an outage's error, unless a call for one of the keys must raise.
+    ) -> outages.Ignoring:
+        """With `IGNORE_EXCEPTIONS`, suppress an outage's error in a block, unless one of its keys must raise it.
 
         A miss would log out the user of a session that is only here. A session of either engine whose deletion was
         dropped would be back after the outage.
         """
-        try:
-            yield
-        except outages.OUTAGES as error:
-            if not self.options.ignores_outages or any(map(must_raise, keys)):
-                raise
-            ignored.add(error)
+        may_ignore = self.options.ignores_outages and not any(map(must_raise, keys))
+        return outages.Ignoring(ignored if may_ignore else None)
 
     # Keys and timeouts
 

@@ -12,7 +12,7 @@ from quorate.raft.errors import FatalError, OutcomeUnknown, ReadFailed
 from quorate.transport_zmq.errors import ClientClosed
 
 # The cluster or the member did not serve the call. All other errors are about the call itself, or the settings.
-OUTAGES = (Unavailable, OutcomeUnknown, NotAppliedHere, ReadFailed, FatalError, ClientClosed)
+_OUTAGES = (Unavailable, OutcomeUnknown, NotAppliedHere, ReadFailed, FatalError, ClientClosed)
 
 WARNING_INTERVAL_S = 60.0
 
@@ -36,6 +36,22 @@ class Ignored:
         if now_s >= self.warned_s + WARNING_INTERVAL_S:
             self.warned_s = now_s
             logger.warning("%s (%d so far in this process): %s", self.consequence, self.count, error)
+
+
+class Ignoring:
+    """A context manager that counts and suppresses an outage's error; with None, it suppresses nothing."""
+
+    def __init__(self, ignored: Ignored | None) -> None:
+        self._ignored = ignored
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        if self._ignored is None or not isinstance(error, _OUTAGES):
+            return False
+        self._ignored.add(error)
+        return True
 
 
 misses = Ignored("the cache is unavailable, so IGNORE_EXCEPTIONS has turned a read into a miss")
