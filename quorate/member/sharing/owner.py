@@ -178,7 +178,7 @@ class Owner:
             process.candidate.silent_s += waited_s  # not by the clock, which would count the owner's own pauses
         self._look_for_schedules()
         self.assign_jobs()
-        if self._steward is not None:
+        if self._steward is not None and not self.runtime.settings.is_stand_in:  # which would miss every schedule
             self._steward.survey(is_ready=not self.readiness.why_not_ready)
         self.report()
         if self.readiness.why_not_ready:
