@@ -152,6 +152,24 @@ def test_server_takes_the_member_from_a_shell_with_other_code(project):
     assert server.get("/query").text == "rows of the shell"
 
 
+def test_shell_stands_in_although_the_outage_has_lasted_longer_than_a_call_may(project):
+    (host,) = hosts_of(project, 1)
+    project.configure("import quorate.django.process; quorate.django.process.RESTART_S = 8")
+    server = project.start(GUNICORN, **host)
+    until_ready(server)
+    shell = project.start("manage.py shell --no-imports --command 'import stray'", **host)
+    shell.until(lambda: "read None" in shell.log, "for the shell")
+
+    server.kill()
+    with pytest.raises(subprocess.TimeoutExpired):
+        shell.process.wait(9)
+    assert STANDS_IN not in shell.log
+
+    (project.folder / "continue").touch()
+    assert shell.wait() == 0
+    assert "schedule" not in shell.log
+
+
 def test_first_deploy_says_why_it_cannot_start_and_the_remedy_works(project):
     (host,) = hosts_of(project, 1)
 

@@ -2,10 +2,11 @@
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 
-from quorate import Unavailable
+from quorate import Machine, QuorateError, Unavailable
 from quorate.actors.runtime import background
 from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.runtime.this_host import Lookup
@@ -184,6 +185,68 @@ def test_command_does_not_stand_in_with_a_machine_that_is_not_typed(site):
 
     with pytest.raises(Unavailable, match="only for a subclass of Machine"):
         site.command("n1", Counter).put("page", "new", timeout=T)
+
+
+@extended
+@pytest.mark.parametrize("kind", ["read", "write"])
+def test_idle_shell_leaves_a_stopped_cluster_alone_until_its_next_call(site, kind):
+    first, *others = site.create(3)
+    stop(first)
+    shell = site.command("n1")
+    shell.put("page", "old", timeout=T)
+
+    stop(*others)
+    stay_for_some_elections()
+    site.server("n2")
+    stay_for_some_elections()
+    assert runtime_of(shell) is None
+
+    if kind == "write":
+        shell.put("page", "old", timeout=T)
+    assert shell.get("page", T) == b"old"
+
+
+class Emptied(Machine):
+    name = "Till"
+    other: int
+
+
+@extended
+@pytest.mark.parametrize("machine", [None, Emptied], ids=["none", "lacks the fields"])
+def test_command_whose_class_does_not_fit_harms_nothing(site, machine):
+    (server,) = site.create(1, OLD)
+    server.calls.add()
+    stop(server)
+    shell = site.command("n1", machine)
+
+    with suppress(QuorateError):
+        shell.put("page", "new", timeout=T)
+    stay_for_some_elections()
+    stop(shell)
+
+    assert site.serve("n1", machine=OLD)[0].calls.add() == 2
+
+
+class Migrating(OLD):
+    name = "Till"
+    version = 2
+
+    def migrate(self, before: int) -> None:
+        self.total = -1
+
+
+@extended
+def test_command_does_not_migrate_the_machine(site):
+    (server,) = site.create(1, OLD)
+    server.calls.add()
+    stop(server)
+
+    migrate = site.command("n1", Migrating)
+    migrate.put("page", "new", timeout=T)
+    stay_for_some_elections()
+    stop(migrate)
+
+    assert site.serve("n1", machine=OLD)[0].calls.add() == 2
 
 
 @extended

@@ -32,7 +32,9 @@ class _GuestAttachment(Attachment):
         super().on_welcome(version, name, schema, *others)
 
 
-class _GuestLinks(MemberLinks):
+class GuestLinks(MemberLinks):
+    """The links of a guest, whose calls wait until it has reached a member."""
+
     search: Search
 
     @property
@@ -95,9 +97,9 @@ class GuestProcess(Process):
     """The `Process` of a guest, whose rendezvous is a `Search`."""
 
     attachment_type = _GuestAttachment
-    links_type = _GuestLinks
+    links_type = GuestLinks
     rendezvous: Search
-    _links: _GuestLinks
+    _links: GuestLinks
 
     def __init__(self, *arguments: Any, **keywords: Any) -> None:
         super().__init__(*arguments, **keywords)

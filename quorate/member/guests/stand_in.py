@@ -1,8 +1,9 @@
 """A guest that runs its host's existing member while no server is up (contract J1).
 
 After a full stop, a command that precedes its server, such as Django's `migrate`, would otherwise wait for that server
-for ever. Such a guest *stands in*: once no ready member has admitted it, it takes the lock and launches the member, and
-a server that starts claims the member from it. What a stand-in's member may not do follows from `Settings.is_stand_in`.
+for ever. Such a guest *stands in*: if a call waits, and no ready member admits the guest, it takes the lock and
+launches the member. A server that starts claims the member from it. `runtime/stand_in.py` and `raft/driver/stand_in.py`
+limit what the member does meanwhile.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 
+from quorate.actors.client.deadline import Deadline
 from quorate.actors.log import logger
 from quorate.actors.storage.ownership import identity_of
 from quorate.actors.storage.policy import NEVER
@@ -25,7 +27,7 @@ from quorate.runtime.ports import Ports
 from quorate.runtime.settings import Settings
 from quorate.system import local_sockets
 
-from .process import GuestProcess
+from .process import GuestLinks, GuestProcess
 from .search import OWN_HOST, Dialer, Search
 
 _HAS_SERVER = "its server is starting or stopping"
@@ -35,11 +37,13 @@ class StandInSearch(Search):
     """A `Search` that offers the lock of the data directory, once every address has failed.
 
     Attributes:
+        is_needed: whether a call has waited since the guest last had a member. An idle shell must not undo a stop.
         failure: why the last launch has failed, or "". No other is tried until the guest has had a member again.
     """
 
     def __init__(self, settings: Settings, ports: Ports, dialer: Dialer) -> None:
         super().__init__(settings, ports, dialer)
+        self.is_needed = True
         self.failure = ""
         self._settings = settings
         self._directory: DirectoryRendezvous | None = None  # while it has the lock
@@ -76,7 +80,7 @@ class StandInSearch(Search):
         return super().finds_nobody and self.why_not_stand_in() not in ("", _HAS_SERVER)
 
     def lock(self) -> bool:
-        if not self._has_tried_all or self.why_not_stand_in():
+        if not (self.is_needed and self._has_tried_all) or self.why_not_stand_in():
             return False
         with ExitStack() as stack:
             directory = stack.enter_context(closing(DirectoryRendezvous(self._settings.data_dir)))
@@ -107,9 +111,24 @@ class StandInSearch(Search):
         self.unlock()
 
 
+class _StandInLinks(GuestLinks):
+    search: StandInSearch
+
+    async def wait(self, seen: int, timeout: float) -> bool:
+        if not self.is_attached:
+            self.search.is_needed = True
+        return await super().wait(seen, timeout)
+
+    async def until_leader(self, deadline: Deadline) -> None:
+        if not self.is_attached and not self.search.why_not_stand_in():
+            self._leader_lost_s = self._now_s()  # however long the outage has lasted, standing in may end it
+        await super().until_leader(deadline)
+
+
 class StandInProcess(GuestProcess):
     """The `Process` of a guest that may stand in."""
 
+    links_type = _StandInLinks
     rendezvous: StandInSearch
 
     @property
@@ -137,3 +156,7 @@ class StandInProcess(GuestProcess):
             self.rendezvous.failure = f"this command cannot run it: {reason}"
         else:
             super().fail(reason, cause)
+
+    def _follow_owner(self) -> None:
+        self.rendezvous.is_needed = False  # a call that still waits says so again
+        super()._follow_owner()
