@@ -39,8 +39,8 @@ class MemberDispatcher(BackgroundDispatcher[MemberLinks]):
     def may_run_workers(self) -> bool:
         return self._lifecycle.is_open and not self._lifecycle.settings.is_guest
 
-    def leaves_work_to_others(self) -> bool:
-        return self._lifecycle.leaves_work_to_others()
+    def leaves_work_to_others(self, queue: str | None = None) -> bool:
+        return self._lifecycle.leaves_work_to_others(queue)
 
     def has_failed(self) -> bool:
         process = self._lifecycle.process

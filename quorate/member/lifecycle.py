@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from quorate.client.dispatch import Workforce
 
     from .guests.search import Dialer
+    from .recycling import Recycling
 
 RESOLVE_POLL_S = 0.25
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
@@ -59,6 +60,7 @@ EXIT_FLUSH_S = 0.5  # the part of that which is kept for syncing and releasing t
 NOTICE_S = 5.0  # how long a signal that is held back waits for a background thread that is blocked
 ATTACH_POLL_S = 0.005
 MAX_WORK_TIMEOUTS = 5  # how many times `start_timeout` a start may spend on a large state, on top of that timeout
+RECYCLING_SERVERS = ("gunicorn", "uvicorn", "uwsgi")
 
 # Keeps alive the objects that a forked child has inherited. If they were garbage collected, their cleanup would run on
 # a member that the parent still uses.
@@ -91,6 +93,14 @@ def _system_stop_signals(listener: Listener) -> AbstractContextManager[object]:
     return watching(listener)
 
 
+def _system_recycling(process: Process, workforce: Callable[[], Workforce | None]) -> Recycling | None:
+    if not any(name in sys.modules for name in RECYCLING_SERVERS):
+        return None
+    from .recycling import Recycling  # which loads the queues
+
+    return Recycling(process, workforce)
+
+
 def _no_ctrl_c() -> AbstractContextManager[Callable[[], bool]]:
     return nullcontext(lambda: False)
 
@@ -115,6 +125,7 @@ class ProcessPorts:
         watch_states: a context manager, within which the garbage collector skips large states.
         watch_stop: a context manager, within which a listener learns that the process has been told to stop.
         watch_ctrl_c: a context manager, whose value returns whether the program has handled a Ctrl-C meanwhile.
+        postpone_recycling: begins the `Recycling` of a process that may be a web worker.
     """
 
     of_member: Callable[[Settings], Ports]
@@ -124,6 +135,7 @@ class ProcessPorts:
     watch_states: Callable[[States], AbstractContextManager[object]] = nullcontext
     watch_stop: Callable[[Listener], AbstractContextManager[object]] = nullcontext
     watch_ctrl_c: Callable[[], AbstractContextManager[Callable[[], bool]]] = _no_ctrl_c
+    postpone_recycling: Callable[[Process, Callable[[], Workforce | None]], Recycling | None] = lambda *_: None
 
 
 THIS_PROCESS = ProcessPorts(
@@ -134,6 +146,7 @@ THIS_PROCESS = ProcessPorts(
     COLLECTOR.watching,
     _system_stop_signals,
     _system_ctrl_c,
+    _system_recycling,
 )
 
 
@@ -175,6 +188,7 @@ class Lifecycle:
         self.workforce: Callable[[], Workforce | None] = lambda: None
         self.why_no_work = ""
         self._departure: Departure | None = None  # since the process was last told to stop
+        self._recycling: Recycling | None = None  # in a process that may be a web worker
         self._registry = registry
         self._jobs = jobs
         self._changes = changes
@@ -259,14 +273,25 @@ class Lifecycle:
         # `stop` gives up after a while, and the old run may then still hold the ports and the directory.
         return self._has_ended is not None and not self._has_ended.is_set()
 
-    def leaves_work_to_others(self) -> bool:
-        """Whether other processes of this host should run the ticks and the queues' jobs. This never blocks.
+    def leaves_work_to_others(self, queue: str | None = None) -> bool:
+        """Whether other processes of this host should run the ticks, or the jobs of a queue. This never blocks.
 
-        That is so if this process `is_helper`. It is also so in a preloading master or a reloader's parent, while one
-        of its children is attached.
+        That is so if this process `is_helper`, or is about to be recycled. It is also so in a preloading master or a
+        reloader's parent, while one of its children is attached. And the owner leaves a queue to its siblings.
         """
         process = self.process
-        return self.is_here and process is not None and (process.has_serving_child or self.is_helper())
+        if not self.is_here or process is None:
+            return False
+        owner = process.owner
+        if queue is not None and owner is not None and owner.has_sibling_for(queue):
+            return True
+        is_draining = self._recycling is not None and self._recycling.is_draining
+        return is_draining or process.has_serving_child or self.is_helper()
+
+    def _served_queues(self) -> list[str]:
+        workforce = self.workforce()
+        queues = [] if workforce is None else workforce.served_queues
+        return [] if queues and self.leaves_work_to_others() else queues
 
     def is_helper(self) -> bool:
         """Whether this is a forked child that only uses the member of its parent, which is still running.
@@ -377,6 +402,7 @@ class Lifecycle:
                 is_preferred=is_child_of_reloader(),
             )
             process.moved.add(partial(_expect_guests, process))
+            process.attachment.served_queues = self._served_queues
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
                 self._joining_in = this_process()
@@ -395,12 +421,14 @@ class Lifecycle:
         self.core_by_pid[os.getpid()] = process.core
         self._has_ended = launcher.loop.event()
         self._departure = None
+        self._recycling = None
         resources = ExitStack()
         resources.callback(rendezvous.close)
         # A child of `multiprocessing` is terminated by its parent, which expects it to die at once.
         is_helper = is_implicit and parent is not None and not is_child_of_master()
         if not settings.is_guest and not is_helper:
             resources.enter_context(self._ports.watch_stop(self))
+            self._recycling = self._ports.postpone_recycling(process, self.workforce)
         self._task = launcher.loop.spawn(partial(self._run, process, resources, self._has_ended))
         self.process = process
         self._launcher = launcher

@@ -55,7 +55,7 @@ class Consumers:
         closing_error: what `take` raises, once the stop is complete.
     """
 
-    def __init__(self, home: Home, leaves_work_to_others: Callable[[], bool]) -> None:
+    def __init__(self, home: Home, leaves_work_to_others: Callable[[str], bool]) -> None:
         self.home = home
         self.leaves_work_to_others = leaves_work_to_others
         self.active: dict[Consumer, None] = {}
@@ -231,7 +231,7 @@ class Consumer:
         """Return how many jobs to claim."""
         if self.group.is_stopping or self._open_ticket is not None:
             return 0
-        if self.policy.is_pool and self.group.leaves_work_to_others():
+        if self.policy.is_pool and self.group.leaves_work_to_others(self.policy.name):
             return 0
         return min(len(self._takers), MAX_BATCH)
 

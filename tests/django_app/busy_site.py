@@ -11,7 +11,7 @@ SETTINGS = """
     DEBUG = False
     ALLOWED_HOSTS = ["127.0.0.1"]
     INSTALLED_APPS.insert(0, "quorate.django")
-    TASKS = {"default": {"BACKEND": "quorate.django.Tasks", "OPTIONS": {"WORKERS": 2, "GRACE": 600}}}
+    TASKS = {"default": {"BACKEND": "quorate.django.Tasks", "OPTIONS": {"GRACE": 600}}}
 """
 
 TASKS = """
@@ -75,8 +75,9 @@ URLS = """
 """
 
 
-def serve(project, command):
+def serve(project, command, workers=2):
     project.configure(SETTINGS)
+    project.configure(f"TASKS['default']['OPTIONS']['WORKERS'] = {workers}")
     project.append("shop/tasks.py", TASKS)
     project.append("mysite/urls.py", URLS)
     return project.start(command, **production(project))

@@ -13,6 +13,7 @@ from quorate.client.dispatch import Dispatcher
 from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.member.changes import Changes
 from quorate.member.lifecycle import Lifecycle, ProcessPorts
+from quorate.member.links import MemberLinks
 from quorate.member.sharing.protocol import Edition, Launcher, Pipe, Presence, Role
 from quorate.raft.errors import QuorateError
 from quorate.raft.members.tenure import Tenure
@@ -275,7 +276,7 @@ class Worker:
             self.site.runtime = process.owner.runtime
         process.launcher = _WatchedLauncher(self, process.launcher)
         loop = cast(Loop, self.loop)  # it lacks only the descriptors
-        self.calls = AsyncKeyValueCalls(Dispatcher(process.core, loop), loop)
+        self.calls = AsyncKeyValueCalls(_Dispatcher(self.lifecycle, loop), loop)
 
     def kill(self) -> None:
         self.log("is killed")
@@ -377,6 +378,18 @@ class Worker:
     def _thaw(self) -> None:
         self.is_frozen = False
         self.loop.thaw()
+
+
+class _Dispatcher(Dispatcher[MemberLinks]):
+    """Ties the workers of queues to the lifecycle, as `MemberDispatcher` does, but without a background thread."""
+
+    def __init__(self, lifecycle: Lifecycle, loop: Loop) -> None:
+        super().__init__(lifecycle.started().core, loop)
+        self._lifecycle = lifecycle
+        lifecycle.workforce = lambda: self.workforce
+
+    def leaves_work_to_others(self, queue: str | None = None) -> bool:
+        return self._lifecycle.leaves_work_to_others(queue)
 
 
 class SimRoster:

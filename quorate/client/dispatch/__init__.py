@@ -156,8 +156,8 @@ class Dispatcher(Generic[L]):  # noqa: UP046 (as `Core`)
         """Whether workers that are declared now start at once."""
         return not self.core.closed
 
-    def leaves_work_to_others(self) -> bool:
-        """Whether declared workers should claim nothing for now, because other processes are better placed."""
+    def leaves_work_to_others(self, queue: str | None = None) -> bool:
+        """Whether a queue's declared workers should claim nothing for now, as other processes are better placed."""
         return False
 
     def has_failed(self) -> bool:
