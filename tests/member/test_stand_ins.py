@@ -11,7 +11,7 @@ from quorate.actors.runtime import background
 from quorate.raft.features import FEATURE_LEVEL, MIN_LEVEL
 from quorate.runtime.this_host import Lookup
 from quorate.transport_zmq.security.secret import generate
-from tests.member.members import QUICK, T, bound, configuration_of, free_peers, ready, runtime_of
+from tests.member.members import QUICK, T, bound, configuration_of, free_peers, ready, runtime_of, says
 from tests.member.stand_ins import NEW, OLD, STRAY, site, stop
 from tests.support.daemons import free_ports
 from tests.support.waiting import until
@@ -97,6 +97,27 @@ def test_server_leads_and_deploys_its_code_with_the_votes_of_shells(site, of_she
     assert (server.calls.add(timeout=T), server.get("n1")) == (11, b"new")
     assert server.calls.rings() == ([1] if of_shells is OLD else [10])
     assert shells[0].get("n2", T) == b"new"
+
+
+@extended
+def test_server_that_lags_takes_neither_the_state_of_a_stray_shell_nor_its_own_longer_replay(site):
+    first, second, third = site.create(3, OLD)
+    stop(third)
+    first.calls.add(timeout=T)
+    first.calls.ring_after(3000, timeout=T)
+    stop(first, second)
+    shells = [site.command(name, STRAY) for name in ("n1", "n2")]
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda shell: shell.put(shell.name, "new", timeout=T), shells))
+    for shell in shells:
+        until(lambda shell=shell: shell.local.rings())
+
+    lagging = site.server("n3", NEW)
+    says(lagging, "start the server on the host of")
+    stop(shells[0])
+
+    ready(site.server("n1", NEW), lagging)
+    assert (lagging.calls.add(timeout=T), lagging.calls.rings()) == (11, [10])
 
 
 @extended

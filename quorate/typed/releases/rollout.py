@@ -444,12 +444,10 @@ class Rollout:
         assert release.digest is not None
         self._guard.recorder.flush()
         evidence = self._guard.evidence
-        # The leader adopts the shortest replay, which must not be that of a stand-in with code that no server has.
-        is_stray = self._node.is_stand_in and self._current_plan().target != release.own_code
         at_fence = AtFence(
             state=release.digest.finish(),
             results=release.digest.results,
-            base_index=0 if is_stray else release.trust.base_index,
+            base_index=release.trust.base_index,
             contradiction=release.trust.contradiction,
             has_disagreed=release.has_disagreed,
             recorded=latest(evidence.recorded),
@@ -458,7 +456,18 @@ class Rollout:
             min_base_index=release.trust.min_base_index,
             contradicted_index=release.trust.contradicted_index,
         )
+        if self._node.is_stand_in and not report.is_certain and self._current_plan().target != release.own_code:
+            at_fence = self._as_evidence_only(at_fence)
         return report._replace(at_fence=at_fence)
+
+    def _as_evidence_only(self, replay: AtFence) -> AtFence:
+        """Keep the leader from adopting this replay by code that no server has, or any replay that begins earlier."""
+        what = f"a state that is only on the disk of {self._node.id} (start the server on the host of {self._node.id})"
+        return replay._replace(
+            base_index=0,
+            min_base_index=max(replay.base_index, replay.min_base_index),
+            contradiction=replay.contradiction or (replay.base_index, what),
+        )
 
     def _exchange(self, now: int) -> None:
         """Send this replica's report to the leader. On the leader, record it, and take the next step of the plan."""
