@@ -33,7 +33,7 @@ class GilWatch:
         self._member_thread = original("_thread", "get_ident")()
         self._member_cpu_s = cpu_clock(self._member_thread) or float  # without a clock, it counts as the host's
         self._looked_s = clocks.monotonic_s()
-        self._busy_s = 0.0  # time in which the GIL was contended, less the time in which it was not
+        self.busy_s = 0.0  # time in which the GIL was contended, less the time in which it was not
         self._host_cpu_s = self._host_cpu()
         self._held_reported_s = self._busy_reported_s = -math.inf
 
@@ -44,7 +44,7 @@ class GilWatch:
         has_computed = host_cpu_s - self._host_cpu_s >= min(interval_s / 10, HELD_S)
         is_starved = late_s >= sys.getswitchinterval() / 2 and has_computed
         self._looked_s, self._host_cpu_s = now_s, host_cpu_s
-        self._busy_s = min(BUSY_S, max(0.0, self._busy_s + (interval_s if is_starved else -interval_s)))
+        self.busy_s = min(BUSY_S, max(0.0, self.busy_s + (interval_s if is_starved else -interval_s)))
         if is_starved and late_s > HELD_S:
             if now_s - self._held_reported_s >= HELD_REPORT_INTERVAL_S:
                 self._held_reported_s = now_s
@@ -54,7 +54,7 @@ class GilWatch:
                     late_s,
                     self._running_threads(),
                 )
-        elif self._busy_s == BUSY_S and now_s - self._busy_reported_s >= BUSY_REPORT_INTERVAL_S:
+        elif self.busy_s == BUSY_S and now_s - self._busy_reported_s >= BUSY_REPORT_INTERVAL_S:
             self._busy_reported_s = now_s
             logger.warning(
                 "other threads have kept the GIL busy for {:g} s, which delays this member's calls; move CPU-bound "

@@ -161,6 +161,11 @@ class LoopWatch:
         """Return the recent stalls as JSON objects, oldest first: end time, duration, stack and cause."""
         return list(self._blocks)
 
+    @property
+    def starved_s(self) -> float:
+        """For how long other threads have lately kept the GIL from the loop; see `GilWatch`."""
+        return 0.0 if self._gil is None else self._gil.busy_s
+
     def interval_s(self, now_s: float) -> float:
         """Return the watchdog's current poll interval, in seconds."""
         # In a host program short stalls are routine, and fast polling would only compete for the GIL.

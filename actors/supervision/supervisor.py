@@ -214,11 +214,11 @@ async def hand_over(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> 
     handover = Deadline(deadline.left_s * HANDOVER_SHARE) if is_typed else deadline
     while supervisor._actor is not None and supervisor._actor.hand_over_code() and switch.left_s:
         await loop.sleep(SNAPSHOT_POLL_S)
-    await _transfer_leadership(loop, supervisor, handover)
+    await transfer_leadership(loop, supervisor, handover)
     return handover.left_s
 
 
-async def _transfer_leadership(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
+async def transfer_leadership(loop: Tasks, supervisor: Supervisor, deadline: Deadline) -> None:
     """Return once the node is not the leader, no other member can or need lead, or the deadline has passed."""
     pause = Pause(deadline, SOON_S)
     while True:

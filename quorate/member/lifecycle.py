@@ -40,6 +40,7 @@ from .departure import LIVES_ON_S, Departure, Listener, Notice
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted
 from .launcher import RealLauncher
 from .leadership import BaseJobs
+from .relief import Relief
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
 from .sharing.rendezvous import DirectoryRendezvous
@@ -126,6 +127,7 @@ class ProcessPorts:
         watch_stop: a context manager, within which a listener learns that the process has been told to stop.
         watch_ctrl_c: a context manager, whose value returns whether the program has handled a Ctrl-C meanwhile.
         postpone_recycling: begins the `Recycling` of a process that may be a web worker.
+        watch_load: begins its `Relief`.
     """
 
     of_member: Callable[[Settings], Ports]
@@ -136,6 +138,7 @@ class ProcessPorts:
     watch_stop: Callable[[Listener], AbstractContextManager[object]] = nullcontext
     watch_ctrl_c: Callable[[], AbstractContextManager[Callable[[], bool]]] = _no_ctrl_c
     postpone_recycling: Callable[[Process, Callable[[], Workforce | None]], Recycling | None] = lambda *_: None
+    watch_load: Callable[[Process, BaseJobs, Callable[[], Workforce | None]], Relief | None] = lambda *_: None
 
 
 THIS_PROCESS = ProcessPorts(
@@ -147,6 +150,7 @@ THIS_PROCESS = ProcessPorts(
     _system_stop_signals,
     _system_ctrl_c,
     _system_recycling,
+    Relief,
 )
 
 
@@ -189,6 +193,7 @@ class Lifecycle:
         self.why_no_work = ""
         self._departure: Departure | None = None  # since the process was last told to stop
         self._recycling: Recycling | None = None  # in a process that may be a web worker
+        self._relief: Relief | None = None
         self._registry = registry
         self._jobs = jobs
         self._changes = changes
@@ -429,6 +434,7 @@ class Lifecycle:
         if not settings.is_guest and not is_helper:
             resources.enter_context(self._ports.watch_stop(self))
             self._recycling = self._ports.postpone_recycling(process, self.workforce)
+            self._relief = self._ports.watch_load(process, self._jobs, self.workforce)
         self._task = launcher.loop.spawn(partial(self._run, process, resources, self._has_ended))
         self.process = process
         self._launcher = launcher

@@ -57,6 +57,11 @@ class Diagnostics:
         if self._ports.watch_loop is not None:
             self._loop_watch = self._ports.watch_loop()
 
+    @property
+    def starved_s(self) -> float:
+        """See `LoopWatch`; 0 without one."""
+        return 0.0 if self._loop_watch is None else self._loop_watch.starved_s
+
     def close(self) -> None:
         if self._loop_watch is not None:
             self._loop_watch.close()
