@@ -44,7 +44,7 @@ QUEUES = (
     ),
     _bug("suspects run together", "consumer", "self.group.suspect = claim", "pass", _ATTEMPTS),
     _bug("every crash uses an attempt", "claims", " - min(self.crashes, FREE_CRASHES)", "", _ATTEMPTS),
-    _bug("a failure counts as a crash", "claims", "self.tally.failures + 1", "self.tally.failures"),
+    _bug("a failure counts as a crash", "claims", "self.tally.failures + 1", "self.tally.failures", _ATTEMPTS),
     _bug("a stop does not wait for its reports", "workforce", "self.home.now_s() + FLUSH_S", "0"),
     _bug("a kill in a stop uses an attempt", "consumer", "RUNNING, is_refund=True", "RUNNING", _SCRIPTED),
     _bug(

@@ -129,7 +129,7 @@ def test_idle_queues_share_a_few_watches(service):
 @pytest.mark.contract("Q5")
 @pytest.mark.parametrize("is_killed", [False, True], ids=["cut off", "killed in its grace period"])
 def test_stops_use_no_attempts(service, is_killed):
-    (owner, *others), jobs = start(service, 4), []
+    (owner, *others), jobs = start(service, 5), []  # more stops than crashes are free
 
     async def hang(worker, job):
         jobs.append(job)
@@ -147,7 +147,7 @@ def test_stops_use_no_attempts(service, is_killed):
         service.run(1.2)
         assert jobs[-1].lost
 
-    assert [job.attempt for job in jobs] == [1, 1, 1]
+    assert [job.attempt for job in jobs] == [1, 1, 1, 1]
 
 
 @pytest.mark.contract("Q5")
