@@ -68,7 +68,7 @@ class Features:
             at different times.
         minimum: the level below which this node serves nothing as leader. Boards support no more than level 5, and
             serve at any.
-        is_held: whether this node keeps the level from rising, because its state machine is not fit for that.
+        is_held: whether this node keeps the level from rising, because it stands in, or its machine is not fit.
     """
 
     def __init__(self, node: "Node") -> None:
@@ -81,8 +81,7 @@ class Features:
     @property
     def offered(self) -> int:
         """The highest level that this node agrees to."""
-        node = self._node
-        return (node.configuration if self.is_held or node.is_stand_in else node.config).feature_level
+        return (self._node.configuration if self.is_held else self._node.config).feature_level
 
     def check(self, configuration: "Configuration") -> None:
         """Stop the node if it does not support the configuration's feature level.

@@ -126,6 +126,7 @@ class NodeActor(GeventActor, NodeView):
             from quorate.raft.driver.stand_in import StandInActor
 
             self._node.is_stand_in = True
+            self._node.features.is_held = True
             typed_actor = StandInActor
         monitors = Monitors(
             guard=MachineGuard,

@@ -144,13 +144,14 @@ def test_command_completes_the_majority_of_a_server_that_waits(site):
 
 
 @extended
-def test_command_neither_raises_the_feature_level_nor_adds_a_machine(site):
+@pytest.mark.parametrize("machine", [None, NEW], ids=["store", "typed"])
+def test_command_neither_raises_the_feature_level_nor_adds_a_machine(site, machine):
     (server,) = site.create(1, feature_level=MIN_LEVEL)
     server.put("page", "old")
     until(lambda: background.call(lambda: runtime_of(server).node.session_machine.version.is_agreed))
     stop(server)
 
-    migrate = site.command("n1", NEW)
+    migrate = site.command("n1", machine)
     migrate.put("page", "new", timeout=T)
     stay_for_some_elections()
     assert configuration_of(migrate).feature_level == MIN_LEVEL < FEATURE_LEVEL

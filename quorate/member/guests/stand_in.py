@@ -50,7 +50,7 @@ class StandInSearch(Search):
         self._locked = ExitStack()
 
     def why_not_stand_in(self) -> str:
-        """Return what keeps this guest from running its host's member, or "". It changes nothing, in any thread."""
+        """Return what keeps this guest from running its host's member, or "". Any thread may ask."""
         directory = self._settings.data_dir
         try:
             identity = identity_of(directory)

@@ -130,4 +130,4 @@ class TrialSnapshots:
     def _hold_level(self) -> None:
         node = self._node
         can_rise = node.configuration.feature_level < node.config.feature_level
-        node.features.is_held = can_rise and (bool(self.level_problem) or self._is_saveable is None)
+        node.features.is_held = can_rise and (node.is_stand_in or bool(self.level_problem) or self._is_saveable is None)
