@@ -31,8 +31,8 @@ MODELS = """
     @receiver(post_migrate)
     def invalidate(sender, **_):
         if sender.label == "shop":
-            cache.delete("query")
             reindex.enqueue()
+            cache.delete("query")
 """
 URLS = """
     from django.core.cache import cache

@@ -20,7 +20,7 @@ from quorate.actors.errors import Unavailable
 from quorate.actors.log import logger
 from quorate.actors.runtime.loop import run
 from quorate.client.store.transactions import Transaction
-from quorate.django.process import get_member
+from quorate.django.process import call_timeout_s, get_member
 from quorate.queues import operations, stored
 from quorate.queues.errors import JobLost
 from quorate.queues.queue import WORKER_ATTEMPTS, Queue
@@ -38,6 +38,7 @@ from .record import Record
 RESULTS = EVICTABLE_ROOT + b"tasks/"
 TIMEOUT_S = 5.0
 RETRY_S = 0.2
+PUT_TIMEOUT_S = 5.0
 UNSERVED_S = 60  # how long tasks may wait in an idle queue before a warning, and the time between warnings
 
 
@@ -62,7 +63,8 @@ class StoredTasks:
     def put(self, record: Record, delay_s: float) -> str:
         """Add a task, and return the id of its job."""
         key = record.nonce if record.is_found_by_nonce else None
-        job_id = self.queue.put(record.encode(), delay=delay_s, key=key, priority=record.priority)
+        timeout_s = call_timeout_s(PUT_TIMEOUT_S)
+        job_id = self.queue.put(record.encode(), delay=delay_s, key=key, priority=record.priority, timeout=timeout_s)
         if key is not None:
             # Workers write the link too. But the job may end before one has started it, or with one of release 0.4.
             ttl = min(delay_s + DAY_S + self._result_ttl, MAX_SECONDS)
