@@ -62,6 +62,8 @@ class Slicer:
 class StillNode:
     """What the guards read of a node. It leads until `leading` is set to None."""
 
+    is_stand_in = False
+
     def __init__(self, members, level):
         self.configuration = Configuration(("n1", "n2", "n3")[:members], feature_level=level)
         self.log = Log(configurations=Configurations(0, self.configuration))

@@ -70,7 +70,7 @@ LEFT_OUT: dict[type, frozenset[str]] = {
         {
             "_followers",  # always the other members
             "_stuck",  # only for diagnostics
-            "_stamp_ms",  # log time, see above
+            "stamp_offset_ms",  # log time, see above
             "witness_mode",  # there are no witnesses
             "reconfiguration",  # there are no membership changes
             "_read_rounds",  # there are no reads
