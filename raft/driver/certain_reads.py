@@ -76,7 +76,8 @@ class CertainReads(MachineReads):
 
     def _can_serve_store(self) -> bool:
         """Whether this is a stand-in whose ready reads are all for the store; see `stand_in.py`."""
-        if not self._node.is_stand_in or self._typed.release.trust.is_lost:
+        release = self._typed.release
+        if not self._node.is_stand_in or (release.trust.is_lost and not release.is_foreign):
             return False
         if not all(isinstance(read, (Read, ReadAll)) for read in self.ready):
             return False

@@ -3,11 +3,12 @@
 A *stand-in* is a command that runs its host's member while no server does. Its code may be the next release, or any
 edit. So it always reports that it is leaving, which keeps a leader from switching to that code. Unlike other leaders
 without the code in force, it still takes the store's commands, since their results do not depend on the class.
+That holds even if its replay has contradicted the records: the server that follows it reports that, with the remedies.
 """
 
 from ..errors import TransferInProgress
 from ..machines import session_commands as kinds
-from .server import SharingActor, TypedActor
+from .server import SharingActor, TypedActor, _part_of
 
 _OF_STORE = bytes(
     [kinds.STORE, kinds.STORE_SESSION, kinds.TIME, kinds.STAMP, kinds.OPEN, kinds.REGISTER, kinds.CLOSE, kinds.LIMITS]
@@ -39,18 +40,24 @@ class StandInActor(TypedActor):
 
     def _propose(self, proposal, now: int) -> None:
         is_store_only = self._in_force.is_foreign and self.node.leading is not None
-        if is_store_only and not all(_has_kind(each, _OF_STORE) for each in proposal.commands):
-            self._refuse(proposal)
-        else:
+        passes = [not is_store_only or _has_kind(each, _OF_STORE) for each in proposal.commands]
+        if all(passes):
             super()._propose(proposal, now)
-
-    def _refuse(self, proposal) -> None:
-        # Clients retry this kind of refusal, and a server may lead by then.
-        refusal = TransferInProgress.received(_STORE_ONLY, {"target": self.node.id})
-        proposal.settle(refusal, None, 0, len(proposal.commands))
+            return
+        # A batch may mix the calls of several callers, so refuse only those of the machine.
+        start = 0
+        for stop in range(1, len(passes) + 1):
+            if stop < len(passes) and passes[stop] == passes[start]:
+                continue
+            if passes[start]:
+                super()._propose(_part_of(proposal, start, stop), now)
+            else:
+                # Clients retry this kind of refusal, and a server may lead by then.
+                proposal.settle(TransferInProgress.received(_STORE_ONLY, {"target": self.node.id}), None, start, stop)
+            start = stop
 
     def _settle(self, first: int, answers: "list[object]") -> None:
-        if self._in_force.is_foreign and not self._in_force.trust.is_lost:
+        if self._in_force.is_foreign:
             self._machine.recorder.flush()
             SharingActor._settle(self, first, answers)
         else:

@@ -137,8 +137,7 @@ class Rollout:
     def may_append_for_store(self) -> bool:
         """Whether this stand-in leads without the code in force, and may append a command for the store."""
         leader = self._node.leading
-        release = self._release
-        return leader is not None and release.is_foreign and not release.trust.is_lost and self._is_open(leader)
+        return leader is not None and self._release.is_foreign and self._is_open(leader)
 
     def _is_open(self, leader: Leader) -> bool:
         """Whether no switch is in progress, and the leader has applied the entries of earlier terms."""
