@@ -31,6 +31,7 @@ MIXES = (
     ("bucket", ""),
     ("floods", ""),
     ("workers clients", "calls leases"),
+    ("standins", ""),
 )
 TYPED_MIXES = ("deploys", "releases", "workers rentals", "deploys", "workers releases", "workers rentals apps")
 TYPED_STRIDE = 40  # any 40 consecutive cluster runs have each focus, and so some with a typed machine

@@ -11,6 +11,7 @@ from collections import Counter
 from quorate.transport_sim.world.rng import RandomSource
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
+from tests.deploys.stand_ins import StandIns
 from tests.floods.floods import Floods
 from tests.lives.bucket import Bucket
 from tests.lives.lives import Lives
@@ -49,6 +50,7 @@ WORKLOADS = {
         Bucket,
         Rentals,
         Floods,
+        StandIns,
     )
 }
 
@@ -65,7 +67,7 @@ def simulation(seed, *workloads):
         return ServiceRun(seed, rng.pick((1,) * 8 + (3,) * 16 + (5,)), seconds=1, workloads=workloads)
     if Replicas in workloads:
         return ServiceRun(seed, rng.pick((1, 3, 3, 3, 3, 5)), seconds=rng.between(1, 4), workloads=workloads)
-    if Releases in workloads:
+    if Releases in workloads or StandIns in workloads:
         return ServiceRun(
             seed, rng.pick((1, 1, 2, 3, 3, 3, 3, 3, 4, 5)), seconds=rng.pick((1, 1, 2, 4)), workloads=workloads
         )

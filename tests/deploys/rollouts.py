@@ -372,10 +372,14 @@ class Releases(Workload):
             self._absent.discard(site)
             site.release = release.machine
             site.keywords["release"] = release.label
-            site.deploy()
+            self._boot(site, site.deploy)
         if stop == RELOADED:
             service.run(self._rng.pick((0.1, 1, 2)) * service.timeout_s)
             self._stop(old, CLEAN)
+
+    def _boot(self, site, start_server):
+        """Do what a host does at each start."""
+        start_server()
 
     def _stop(self, workers, how):
         for worker in workers:
@@ -482,7 +486,7 @@ class Releases(Workload):
             delay_s = self._rng.pick((0, 0.5, 5)) * service.timeout_s
             if service.now_s() >= self._restarts_s.setdefault(site, service.now_s() + delay_s):
                 del self._restarts_s[site]
-                site.start()
+                self._boot(site, site.start)
             return f"{site.host.id} is down"
         if site.runtime is None or site.holder.is_frozen:
             return f"{site.host.id} has no member"

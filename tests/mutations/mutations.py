@@ -43,6 +43,7 @@ from .schemas import SCHEMAS
 from .sessions import SESSIONS
 from .side_store import SIDE_STORE
 from .slices import SLICES
+from .stand_ins import STAND_INS
 from .standing import STANDING
 from .storage_and_clocks import STORAGE_AND_CLOCKS
 from .storage_files import STORAGE_FILES
@@ -426,6 +427,7 @@ MUTATIONS = (
     *RESTORING,
     *RESTORED,
     *SAVING,
+    *STAND_INS,
     *STANDING,
     *REPORTS,
     *STORAGE_AND_CLOCKS,

@@ -115,6 +115,12 @@ class SimPipe:
         self._backlog.clear()
         self.peer._wake()
 
+    def break_off(self) -> None:
+        """Close this end, and tell its receiver."""
+        receiver = self._receiver
+        self.close()
+        receiver.closed()
+
     def _write(self) -> None:
         free_bytes = self._worker.service.buffer_bytes - len(self._buffer)
         self._buffer += self._backlog[:free_bytes]
@@ -148,6 +154,4 @@ class SimPipe:
         if peer.is_closed and data:
             self._wake()
         elif peer.is_closed:
-            receiver = self._receiver
-            self.close()
-            receiver.closed()
+            self.break_off()

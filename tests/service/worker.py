@@ -46,6 +46,7 @@ class Site:
         keywords: further keywords of its `Member`, which override those.
         options: a number that stands for its other settings.
         started: all workers that it has ever had.
+        command: its latest management command, which is not one of them.
         roster, last_owner: see `SimRoster`.
         holder, runtime: the worker that has the directory's lock, and the member that it runs.
         last_holder: the last worker that has had that lock.
@@ -77,6 +78,7 @@ class Site:
         self.join = service.plan.join
         self.accept_changes: tuple[str, ...] = ()
         self.started: list[Worker] = []
+        self.command: Worker | None = None
         self.roster: dict[Worker, Presence] = {}
         self.last_owner: Presence | None = None
         self.holder: Worker | None = None
@@ -129,6 +131,8 @@ class Site:
         self.service.log(f"{self.host.id} loses power")
         self.power_losses += 1
         workers = self.workers
+        if self.command is not None and self.command.is_alive:
+            workers.append(self.command)
         for worker in workers:
             worker.is_alive = False
         self._stop_node(loses_power=True)
@@ -162,6 +166,9 @@ class Site:
 class Worker:
     """A process with a member, as `AsyncMember` runs it. It exits when its member is over.
 
+    Args:
+        number, release: by default, those of the site's next worker.
+
     Attributes:
         release, options: see `Site`.
         reloader: the worker that has started it, as a reloader does.
@@ -174,17 +181,26 @@ class Worker:
         may_fail: whether a step has made its member fail.
     """
 
-    def __init__(self, site: Site, *, is_guest: bool = False, reloader: Worker | None = None) -> None:
+    def __init__(
+        self,
+        site: Site,
+        *,
+        is_guest: bool = False,
+        reloader: Worker | None = None,
+        number: int | None = None,
+        release: type[Any] | None = None,
+    ) -> None:
+        number = len(site.started) if number is None else number
         self.site = site
-        self.pid = 100 + len(site.started)
+        self.pid = 100 + number
         self.is_guest = is_guest
         self.reloader = reloader
         self.is_master = False
         service = site.service
         self.service: Environment = service
-        self.release = site.release
+        self.release = release or site.release
         self.options = site.options
-        self.name = f"{site.host.id}.{len(site.started)}"
+        self.name = f"{site.host.id}.{number}"
         self.rng: RandomSource = service.rng.fork(self.name)
         self.is_alive = True
         self.is_frozen = False

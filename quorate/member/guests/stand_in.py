@@ -51,22 +51,9 @@ class StandInSearch(Search):
 
     def why_not_stand_in(self) -> str:
         """Return what keeps this guest from running its host's member, or "". Any thread may ask."""
-        directory = self._settings.data_dir
-        try:
-            identity = identity_of(directory)
-            if identity is None or self._settings.sync is NEVER:
-                return (
-                    f"{directory} holds no data to resume from, and a command never creates a cluster; on a first "
-                    "deploy, start the servers before this command"
-                )
-            status = (directory / IDENTITY).stat()
-        except (OSError, QuorateError) as error:
-            return f"its data cannot be read: {error}; run this command as the servers' user"
-        if not local_sockets.is_own(status):  # the server could not open the files that this process would create
-            return f"{directory} belongs to user {status.st_uid}; run this command as that user, or after the servers"
-        if identity.is_witness:
-            return "its member is a witness"
-        return _HAS_SERVER if FileRoster(directory).present() else self.failure
+        if reason := _why_not_resumable(self._settings):
+            return reason
+        return _HAS_SERVER if FileRoster(self._settings.data_dir).present() else self.failure
 
     @property
     def attempts(self) -> dict[str, str]:
@@ -109,6 +96,26 @@ class StandInSearch(Search):
     def close(self) -> None:
         super().close()
         self.unlock()
+
+
+def _why_not_resumable(settings: Settings) -> str:
+    """Return why a command cannot run the member in its data directory, or ""."""
+    directory = settings.data_dir
+    try:
+        identity = identity_of(directory)
+        if identity is None or settings.sync is NEVER:
+            return (
+                f"{directory} holds no data to resume from, and a command never creates a cluster; on a first "
+                "deploy, start the servers before this command"
+            )
+        status = (directory / IDENTITY).stat()
+    except (OSError, QuorateError) as error:
+        return f"its data cannot be read: {error}; run this command as the servers' user"
+    if not local_sockets.is_own(status):  # the server could not open the files that this process would create
+        return f"{directory} belongs to user {status.st_uid}; run this command as that user, or after the servers"
+    if identity.is_witness:
+        return "its member is a witness"
+    return ""
 
 
 class _StandInLinks(GuestLinks):
