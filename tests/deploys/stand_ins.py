@@ -20,6 +20,7 @@ from tests.service.workload import Step
 
 COMMAND_SHARE = 0.7  # of the starts of a host
 STRAY_SHARE = 0.3  # of the commands, whose release no server ever gets
+FAULTS_S = 10  # how long faults continue while some hosts have only a command
 STAYS = "stays"  # a shell that remains open beside the server
 ENDINGS = (CLEAN, CLEAN, CLEAN, KILLED, POWER_LOSS, STAYS)
 TTLS = {b"lasting": None, b"expiring": 10**6}  # of the counters in the store
@@ -140,6 +141,15 @@ class StandIns(Releases):
     def _why_no_server_leads(self):
         leader = self.service.cluster.leader()
         return (leader is None or isinstance(self.service.sites[leader.id].holder, Command)) and "no server leads"
+
+    def _wait(self):
+        """Beside a stand-in, new fields need a leader that lasts for `REPLAYING_GRACE`, so the faults must end."""
+        service = self.service
+        if any(site.command in self._commands for site in self._absent):
+            until_s = service.now_s() + FAULTS_S
+            service.expect("J1", lambda: service.now_s() < until_s and self.why_unsettled())
+            self._troubles.disarm()
+        super()._wait()
 
     def why_unsettled(self):
         for site in self._replicas:
