@@ -16,7 +16,6 @@ from quorate.actors.log import logger
 from quorate.raft.errors import OutcomeUnknown, QuorateError
 from quorate.typed.encoding import Misfit
 from quorate.typed.kinds import Kind
-from quorate.typed.packing import unpack
 from quorate.typed.payloads import read_payload
 
 from .claims import Claim, Taker
@@ -60,7 +59,7 @@ class Job[T]:
 def decode(kind: Kind, data: bytes) -> tuple[Any, str]:
     """Return a value and "", or None and the reason why it cannot be decoded."""
     try:
-        return read_payload(kind, unpack(data)), ""
+        return read_payload(kind, data), ""
     except Exception as error:  # see `Kind.read`
         return None, f"cannot be decoded: {error.describe('value') if isinstance(error, Misfit) else one_line(error)}"
 

@@ -169,7 +169,7 @@ class Encoding:
         is_strict: whether to reject an instance of a subclass, such as a `StrEnum` member where a str belongs.
         is_lean: whether to omit every field that equals its default.
         has_unset: whether a pydantic model lists the fields that were not set explicitly.
-        is_complete: whether to name every field: none is omitted, and a `TypedDict` lists its absent keys as unset.
+        is_complete: whether to name every field: none is omitted, and a `TypedDict` lists its absent keys as `ABSENT`.
         has_tables: whether a snapshot uses encoding 3.
         is_local: whether a snapshot is written only to be read back at once; see `streams.Local`.
         is_sliced: whether a snapshot is being read, so that the work may pause; see `slices.py`.

@@ -236,9 +236,9 @@ def _refusal(data: bytes) -> Refusal:
     raise ValueError(f"errors are nested more than {_MAX_NESTED_REFUSALS} levels deep")
 
 
-def unpack(data: bytes) -> Any:
-    """Decode the output of `pack`. Raises ValueError or TypeError for malformed input."""
-    return msgpack.unpackb(data, ext_hook=_extended)
+def unpack(data: bytes, on_map: Callable[[dict[str, Any]], object] | None = None) -> Any:
+    """Decode the output of `pack`; `on_map` replaces each map. Raises ValueError or TypeError for malformed input."""
+    return msgpack.unpackb(data, ext_hook=_extended, object_hook=on_map)
 
 
 def unpack_small(body: bytes) -> Any:

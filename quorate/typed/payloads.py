@@ -16,7 +16,8 @@ from typing import Any
 
 from .encoding import VALUE_2, Misfit, Unacceptable
 from .kinds import Kind
-from .tables import UNSET
+from .packing import unpack
+from .tables import ABSENT, UNSET
 
 PAYLOAD = replace(VALUE_2, is_complete=True)
 
@@ -27,11 +28,18 @@ class _Differences:
     def __init__(self) -> None:
         self._unknown: set[str] = set()
         self._missing: set[str] = set()
+        self._absent: dict[int, list[str]] = {}  # by the id of a map
+
+    def remove_absent(self, plain: dict[str, Any]) -> dict[str, Any]:
+        """Take the list of absent keys out of a map, whose reader may not be a `TypedDict`."""
+        if ABSENT in plain:
+            self._absent[id(plain)] = plain.pop(ABSENT)
+        return plain
 
     def note(self, owner: str, names: Set[str], plain: dict[str, Any]) -> None:
         if plain.keys() == names:
             return
-        unset = () if UNSET in names else plain.get(UNSET, ())
+        unset = self._absent.get(id(plain), () if UNSET in names else plain.get(UNSET, ()))
         self._unknown.update(repr(name) for name in plain.keys() - names - {UNSET})
         self._missing.update(f"{owner}.{name}" for name in names - {*plain, *unset})
 
@@ -45,9 +53,10 @@ class _Differences:
             )
 
 
-def read_payload(kind: Kind, plain: Any) -> Any:
-    """Like `Kind.read`, but raise `Misfit` if a field may have been renamed."""
+def read_payload(kind: Kind, data: bytes) -> Any:
+    """Like `Kind.read`, but unpack the value first, and raise `Misfit` if a field may have been renamed."""
     differences = _Differences()
+    plain = unpack(data, differences.remove_absent)
     try:
         value = kind.read(plain, replace(VALUE_2, on_record=differences.note))
     except Misfit:

@@ -21,7 +21,7 @@ from .encoding import Encoding, Misfit, Unacceptable
 from .kinds import Composite, Kind, at_path, column_at, each
 from .packing import pack_state
 from .runs import Column
-from .tables import UNSET, Table, Written
+from .tables import ABSENT, UNSET, Table, Written
 from .transactions.barriers import getter
 from .transactions.classes import class_of
 
@@ -541,8 +541,8 @@ class TypedDicts(Named):
     def write_inline(self, taken: Any, encoding: Encoding, /) -> Any:
         items, kept = taken
         written = self._converted(items, "write", encoding)
-        if encoding.is_complete and UNSET not in self._by_name and (absent := self._by_name.keys() - written.keys()):
-            written[UNSET] = sorted(absent)
+        if encoding.is_complete and (absent := self._by_name.keys() - written.keys()):
+            written[ABSENT] = sorted(absent)
         return written | kept if kept else written
 
     def read_inline(self, plain: Any, encoding: Encoding, /) -> Any:

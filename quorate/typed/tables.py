@@ -11,6 +11,7 @@ from typing import Any
 from .transactions.classes import STANDARD
 
 UNSET = ""  # the key under which a model lists its unset fields
+ABSENT = "\0quorate.absent"  # the key under which a `TypedDict` in a job lists the keys that it lacks
 
 
 @dataclass(slots=True)

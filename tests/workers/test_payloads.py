@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field, make_dataclass
 from types import new_class
-from typing import Annotated, NamedTuple, NotRequired, TypedDict
+from typing import Annotated, Any, NamedTuple, NotRequired, TypedDict
 
 import pydantic
 import pytest
@@ -10,6 +10,7 @@ import pytest
 from quorate import AsyncQueue, Since, Was
 from quorate.queues import queue as queue_module
 from quorate.typed.encoding import VALUE_2
+from quorate.typed.packing import unpack
 from tests.workers.queues import seed_queues
 from tests.workers.scripts import result, scripted, until_ready
 
@@ -156,6 +157,12 @@ def test_field_with_a_default_may_be_added_or_removed(deploy, make):
     assert deploy.work(fewer) == [fewer(to=1)]
 
 
+def test_typed_dict_gains_no_key_for_an_untyped_worker(deploy):
+    deploy.put(list[typed_dict("to", "tip")], [{"to": 1}])
+
+    assert deploy.work(Any) == [[{"to": 1}]]
+
+
 def test_model_may_become_a_dataclass_with_a_new_field(deploy):
     before = model("to", "tip")
     after = data_class("to", "tip", "cents")
@@ -206,5 +213,5 @@ def test_jobs_pass_to_and_from_release_0_4(deploy, monkeypatch, make):
     assert deploy.work(more) == [more(to=1)]
 
     deploy.put(own, own(to=1))
-    monkeypatch.setattr("quorate.queues.worker.read_payload", lambda kind, plain: kind.read(plain, VALUE_2))
+    monkeypatch.setattr("quorate.queues.worker.read_payload", lambda kind, data: kind.read(unpack(data), VALUE_2))
     assert deploy.work(own) == [own(to=1)]
