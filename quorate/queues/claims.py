@@ -1,8 +1,11 @@
 """A claimed job as its process knows it, and the rules for what becomes of it.
 
 A start that ends without a report is a *crash*: the process has died, or has lost the job. Any job of that process may
-be the cause, so a job's first crashes use no attempt. After those it is a *suspect*. A process runs one suspect at a
-time, which parts a job that kills its process from its neighbours, and from then on a crash counts.
+be the cause, so a job's first crashes use no attempt. After those it is a *suspect*:
+
+- A process runs one suspect at a time, which parts a job that kills its process from its neighbours.
+- Its attempt is stored as failed just before it begins. So its crashes count, but not a crash while it only waits.
+- Its lease doubles with each attempt, in case it only stalls its process, and would otherwise always be taken away.
 """
 
 from __future__ import annotations
@@ -14,13 +17,16 @@ from typing import NamedTuple
 
 from quorate.actors.runtime.loop import Stop
 from quorate.client.core import Era
-from quorate.raft.machines.kv_queue_commands import DEAD, MAX_ERROR_BYTES, RETRY, Report
+from quorate.raft.machines.kv_leases import MAX_TTL_MS
+from quorate.raft.machines.kv_queue_commands import DEAD, MAX_ERROR_BYTES, RETRY, RUNNING, Report
+from quorate.raft.machines.kv_queues import ABANDONED
 
 from .home import Home, Reply
 
 MAX_BACKOFF_S = 3600.0
 MAX_COUNT = 1_000_000_000
 FREE_CRASHES = 2  # with one, the jobs of any host that has died would have to run one by one
+MAX_DOUBLINGS = 5  # of a suspect's lease
 
 
 class Policy(NamedTuple):
@@ -36,17 +42,18 @@ class Policy(NamedTuple):
 
 
 class Tally(NamedTuple):
-    """How a job's earlier starts have ended. The store keeps it as one number, with the cutoffs in the lowest byte."""
+    """How a job's earlier starts have ended. The store keeps it as one number, in which 0.4 counts only the cutoffs."""
 
     failures: int
+    crashes: int  # at most `FREE_CRASHES`
     cutoffs: int
 
     @classmethod
     def decode(cls, number: int) -> Tally:
-        return cls(*divmod(number, 256))
+        return cls(number >> 10, number >> 8 & 3, number & 255)
 
     def encode(self) -> int:
-        return min(256 * self.failures + min(self.cutoffs, 255), MAX_COUNT)
+        return min(self.failures, MAX_COUNT >> 10) << 10 | self.crashes << 8 | min(self.cutoffs, 255)
 
 
 @dataclass(eq=False)
@@ -54,11 +61,12 @@ class Claim:
     """One attempt at a job.
 
     Attributes:
-        starts: how often the job has been claimed, including this time, less the refunds.
+        starts: the store's count of the job's claims, including this one. It exceeds `attempt` after a crash.
         context: the trace context of its put; empty if there was none.
         until_s: the time before which its lease cannot expire.
         holders: the thread and the task that run it.
         begin_by_s: when the job returns to the queue if its worker has not begun it; infinite once it has.
+        on_stored: lets its worker begin, if that has to wait until the first report is stored.
         on_cutoff: interrupts the job, if that is possible.
         reply: is sent once its outcome is stored, if a caller waits for that.
         is_in_doubt: whether its outcome may have been stored by a request that has failed.
@@ -78,6 +86,7 @@ class Claim:
     context: bytes = b""
     holders: tuple[object, ...] = ()
     begin_by_s: float = math.inf
+    on_stored: Callable[[], object] | None = None
     on_cutoff: Callable[[], object] | None = None
     timers: list[Stop] = field(default_factory=list)
     reply: Reply | None = None
@@ -88,16 +97,21 @@ class Claim:
     _is_lost: bool = False
 
     @property
-    def crashes(self) -> int:
-        return max(self.starts - 1 - self.tally.failures, 0)
+    def attempt(self) -> int:
+        return self.tally.failures + 1
 
     @property
     def is_suspect(self) -> bool:
-        return self.crashes >= FREE_CRASHES
+        return self.tally.crashes >= FREE_CRASHES
 
-    @property
-    def attempt(self) -> int:
-        return self.starts - min(self.crashes, FREE_CRASHES)
+    def note_crash(self) -> bool:
+        """Count a crash if the last start has ended without a report, and return whether it has."""
+        if self.is_suspect or self.starts <= self.attempt:
+            return False
+        self.tally = self.tally._replace(crashes=self.tally.crashes + 1)
+        if not self.is_suspect:
+            self.starts = self.attempt  # so that the next crash shows
+        return True
 
     @property
     def is_overdue(self) -> bool:
@@ -123,6 +137,15 @@ class Claim:
         starts = self.starts - 1 if is_refund else self.starts
         return Report(self.id, self.ticket, state, min(starts, MAX_COUNT), self.tally.encode())
 
+    def running_report(self, policy: Policy) -> Report:
+        """Return the report that renews the lease, and says what a crash from now on would leave behind."""
+        report = self.report(RUNNING, is_refund=self.is_stopping)
+        if self.is_suspect and not self.is_stopping:
+            report.attempts = min(self.starts + 1, MAX_COUNT)  # the store rewrites a record only if this changes
+            report.tally = self._failed_tally()
+            report.delay_ms = min(round(1000 * policy.ttl) << min(self.attempt, MAX_DOUBLINGS), MAX_TTL_MS)
+        return report
+
     def refund_report(self, delay_s: float = 0.0) -> Report:
         """Return the report that puts the job back, without counting this attempt."""
         report = self.report(RETRY, is_refund=True)
@@ -134,7 +157,7 @@ class Claim:
         if self.attempt >= policy.attempts:
             return self.dead_report(problem)
         report = self.report(RETRY)
-        report.tally = self.tally._replace(failures=self.tally.failures + 1).encode()
+        report.tally = self._failed_tally()
         if backs_off:
             backoff_s = min(policy.backoff * 2 ** min(self.attempt - 1, 64), MAX_BACKOFF_S)
             report.delay_ms = math.ceil(1000 * backoff_s)
@@ -142,9 +165,17 @@ class Claim:
 
     def dead_report(self, problem: str) -> Report:
         report = self.report(DEAD)
+        report.attempts = self.attempt
         text = "".join(each if each.isprintable() else " " for each in problem[:MAX_ERROR_BYTES])
         report.error = text.encode()[:MAX_ERROR_BYTES].decode(errors="ignore").encode()
         return report
+
+    def abandoned_report(self) -> Report:
+        """Return the report for a suspect whose last attempt has crashed."""
+        return Report(self.id, self.ticket, DEAD, self.tally.failures, self.tally.encode(), error=ABANDONED)
+
+    def _failed_tally(self) -> int:
+        return self.tally._replace(failures=self.tally.failures + 1).encode()
 
 
 @dataclass(eq=False)

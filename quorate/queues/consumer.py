@@ -22,10 +22,9 @@ from quorate.actors.runtime.loop import Event
 from quorate.client.store.lease_keepalive import SAFE_TTL_FRACTION
 from quorate.raft.errors import NoSpace, OutcomeUnknown, Overloaded, TooManyReads
 from quorate.raft.machines.kv_queue_commands import DEAD, FINISHED, MAX_BATCH, RUNNING, Exchange, Report
-from quorate.raft.machines.kv_queues import ABANDONED
 
 from . import operations, stored
-from .claims import FREE_CRASHES, Claim, Policy, Taker, Tally
+from .claims import MAX_COUNT, Claim, Policy, Taker, Tally
 from .errors import JobLost, QueueEmpty
 from .home import Home, Reply
 from .stored import Exchanged, StoredJobs
@@ -165,12 +164,14 @@ class Consumer:
         grace_s = min(grace_s, self.policy.grace)
         for claim in list(self._running):
             claim.is_stopping = True
-            if caller in claim.holders or claim in self._interrupted:
+            if claim.on_stored is not None:
+                self._end(claim, claim.refund_report())
+            elif caller in claim.holders or claim in self._interrupted:
                 self.cut_off(claim)
             else:
                 # Store now that this attempt does not count. Before the grace period ends, the process may be killed,
                 # or the majority may be gone.
-                self._reports[claim] = claim.report(RUNNING, is_refund=True)
+                self._reports[claim] = claim.running_report(self.policy)
                 claim.timers.append(self.home.loop.call_later(grace_s, partial(self.cut_off, claim)))
         self.wake()
 
@@ -225,7 +226,7 @@ class Consumer:
             await self._idle(woken, wanted)
             return
         if late and (self.group.is_stopping or not self._has_ready):
-            self._answer(late, QueueEmpty(self.policy.name))
+            self._answer([taker for taker in late if taker.claim is None], QueueEmpty(self.policy.name))
 
     def _wanted(self) -> int:
         """Return how many jobs to claim."""
@@ -266,7 +267,7 @@ class Consumer:
             if claim.begin_by_s <= now_s:  # its thread or loop has stalled
                 self._end(claim, claim.refund_report())
             elif not claim.is_lost:
-                self._reports[claim] = claim.report(RUNNING, is_refund=self.group.is_stopping)
+                self._reports[claim] = claim.running_report(self.policy)
 
     async def _exchange(self, wanted: int) -> None:
         policy = self.policy
@@ -276,8 +277,7 @@ class Consumer:
         if wanted:
             self._open_ticket = ticket
         ttl_ms = round(1000 * policy.ttl)
-        max_starts = policy.attempts + FREE_CRASHES
-        request = Exchange(stored.wall_ms(), ticket, ttl_ms, max_starts, wanted, is_undo, list(sent.values()))
+        request = Exchange(stored.wall_ms(), ticket, ttl_ms, MAX_COUNT, wanted, is_undo, list(sent.values()))
         asked_s = self.home.now_s()
         try:
             result = await operations.exchange(self._jobs(), request, self.timeout_s)
@@ -297,8 +297,6 @@ class Consumer:
             claim = Claim(self.home, ticket, until_s, id, data, starts, Tally.decode(tally), token, context)
             claim.era = self.home.era
             self._hand_out(claim, asked_s)
-        for id in result.buried:
-            self._warn_of_dead_letter(id, ABANDONED)
         self._adjust_standby(result, was_only_claim=bool(wanted) and not sent)
         if result.stray_key is not None:
             await self._refuse(stored.stray_key_error(result.stray_key))
@@ -313,6 +311,7 @@ class Consumer:
                 claim.until_s = until_s
             else:
                 claim.lose()
+            self._let_begin(claim)
             return
         if report.state == DEAD and (is_accepted or claim.is_in_doubt):
             self._warn_of_dead_letter(claim.id, report.error)
@@ -329,25 +328,44 @@ class Consumer:
             logger.warning("{}", error)
 
     def _hand_out(self, claim: Claim, asked_s: float) -> None:
-        if self.group.is_stopping or claim.lose_if_overdue() or not self._takers:
-            self._reports[claim] = claim.refund_report()
-            return
-        if (self.policy.name, claim.id) in self.group.held or (claim.is_suspect and self.group.suspect is not None):
-            self._reports[claim] = claim.refund_report(POSTPONE_S)
+        has_crashed = claim.note_crash()
+        if (report := self._reason_not_to_run(claim)) is not None:
+            self._reports[claim] = report
             return
         self.group.held.add((self.policy.name, claim.id))
         if claim.is_suspect:
             self.group.suspect = claim
         self._has_warned = False
-        taker = next(iter(self._takers))
+        taker, _ = self._takers.popitem(last=False)
+        self._late.pop(taker, None)
         taker.claim = claim
         claim.holders = taker.holders
-        claim.begin_by_s = self.home.now_s() + self.policy.ttl / 6
         self._running[claim] = asked_s + self.policy.ttl / 3
         if (limit_s := self.policy.warn_after) is not None:
             warn = partial(self._warn, claim.id, f"is still running after {limit_s:g} s, the queue's warn_after")
             claim.timers.append(self.home.loop.call_later(limit_s, warn))
-        self._answer([taker])
+        claim.on_stored = taker.reply.send
+        if has_crashed or claim.is_suspect:
+            self._reports[claim] = claim.running_report(self.policy)  # the job may kill this process at once
+        else:
+            self._let_begin(claim)
+
+    def _reason_not_to_run(self, claim: Claim) -> Report | None:
+        """Return the report with which a new claim ends at once, if it does."""
+        group = self.group
+        if group.is_stopping or claim.lose_if_overdue() or not self._takers:
+            return claim.refund_report()
+        if claim.is_suspect and claim.attempt > self.policy.attempts:
+            return claim.abandoned_report()
+        if (self.policy.name, claim.id) in group.held or (claim.is_suspect and group.suspect is not None):
+            return claim.refund_report(POSTPONE_S)
+        return None
+
+    def _let_begin(self, claim: Claim) -> None:
+        if claim.on_stored is not None:
+            begin, claim.on_stored = claim.on_stored, None
+            claim.begin_by_s = self.home.now_s() + self.policy.ttl / 6
+            begin()
 
     def _adjust_standby(self, result: Exchanged, *, was_only_claim: bool) -> None:
         if result.claimed:
@@ -415,6 +433,7 @@ class Consumer:
 
     def _release(self, claim: Claim) -> None:
         claim.lose()
+        self._let_begin(claim)  # its worker finds it lost, and asks for another
         del self._running[claim]
         self.group.held.remove((self.policy.name, claim.id))
         if self.group.suspect is claim:

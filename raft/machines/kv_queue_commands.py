@@ -63,7 +63,7 @@ class Report:
         state: `RUNNING`, `FINISHED`, `RETRY` or `DEAD`.
         attempts: the job's count from now on. It is absolute, so that a report can be repeated.
         tally: a number that the store only keeps for the job's next worker; see `quorate.queues.claims.Tally`.
-        delay_ms: the time until a retry.
+        delay_ms: the time until a retry. From feature level 8 on, `RUNNING` may ask for a longer lease with it.
         error: the printable text of a dead letter.
     """
 
@@ -87,7 +87,8 @@ class Exchange:
     Attributes:
         ticket: a random number that marks the jobs which this exchange claims.
         ttl_ms: that of their leases.
-        max_attempts: a job whose lease has expired after this many attempts becomes a dead letter.
+        max_attempts: a job whose lease has expired after this many attempts becomes a dead letter. Only
+            workers of release 0.4 rely on that.
         wanted: how many jobs to claim.
         is_undo: whether to return the jobs with this ticket, because the result of their claim was lost.
     """

@@ -272,19 +272,19 @@ class _Queue:
         if report.state == commands.RUNNING:
             if is_refunded:
                 self._store._put(key, record.encode(record.worker))
-            return self._renew(key, record, request.ttl_ms)
+            return self._renew(key, record, request.ttl_ms, report.delay_ms)
         if report.state == commands.RETRY:
             self._retry(key, record, request.wall_ms, report.delay_ms)
         else:
             self._bury(key, record, report.error)
         return True
 
-    def _renew(self, key: bytes, record: Record, ttl_ms: int) -> bool:
-        if self._store._renew_lease_of(key + LEASE):
-            return True
-        if not self._store._is_level_8():
-            return False
-        self._store._operate(PUT_WITH_TTL, key + LEASE, record.worker, ttl_ms)
+    def _renew(self, key: bytes, record: Record, ttl_ms: int, new_ttl_ms: int) -> bool:
+        store = self._store
+        if not store._is_level_8():
+            return store._renew_lease_of(key + LEASE)
+        if new_ttl_ms or not store._renew_lease_of(key + LEASE):
+            store._operate(PUT_WITH_TTL, key + LEASE, record.worker, max(new_ttl_ms, ttl_ms))
         return True
 
     def _undo(self, worker: bytes) -> None:

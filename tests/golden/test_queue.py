@@ -61,9 +61,9 @@ def test_queue_reads_the_golden_keys(cluster):
         cluster.put(key, value.encode("latin-1"), ttl=ttl)
     queue = Queue(cluster, "mail", Email)
 
-    for to, starts in (("ready", 1), ("running", 2), ("delayed", 1)):
+    for to, crashes in (("ready", 0), ("running", 1), ("delayed", 0)):
         with queue.take(20) as job:
-            assert (job.value, job._keepalive.starts) == (Email(to, DAY), starts)
+            assert (job.value, job._keepalive.tally.crashes) == (Email(to, DAY), crashes)
     (letter,) = queue.dead_letters()
     assert (letter.value.to, letter.put_at.year, letter.error) == ("dead", 2023, "OSError: no route to Zürich")
     assert queue.discard() == 1
@@ -108,12 +108,13 @@ def run_late_reports():
     ids = store.apply(commands.add(b"q", 1000, 7, [(0, b"", b"value", 0, b"")] * 3)).value
     store.apply(commands.exchange(b"q", commands.Exchange(2000, 1, 500, 3, 3, False, [])))
     store.pass_time(501)
-    tally = Tally(failures=2, cutoffs=1).encode()
+    tally = Tally(failures=3, crashes=2, cutoffs=1).encode()
     states = (commands.RUNNING, commands.FINISHED, commands.RETRY)
-    reports = [commands.Report(id, 1, state, 1, tally) for id, state in zip(ids, states, strict=True)]
+    reports = [commands.Report(id, 1, state, 1, tally, 900) for id, state in zip(ids, states, strict=True)]
     result = store.apply(commands.exchange(b"q", commands.Exchange(3000, 2, 700, 3, 0, False, reports)))
     keys = [[key.decode(), value.decode().strip()] for key, value in store.items()]
-    return {"result": store.encode_result(result).hex(), "keys": keys}
+    ttls_ms = [lease.ttl_ms for lease in store._leases.by_id.values()]
+    return {"result": store.encode_result(result).hex(), "keys": keys, "ttls_ms": ttls_ms}
 
 
 def test_late_reports_have_their_golden_effects_at_level_8():

@@ -5,6 +5,7 @@ from .mutation import in_package
 _SCRIPTED = "tests/workers/test_queues.py"
 _RANDOM = "tests/workers/test_queue_faults.py"
 _ATTEMPTS = "tests/workers/test_attempts.py"
+_GOLDEN = "tests/golden/test_queue.py"
 _LOCAL = "tests/recipes/test_queue.py"
 _STORE = "tests/machines/test_kv_queues.py"
 
@@ -26,8 +27,11 @@ QUEUES = (
     _in_store("a restore loses the index", "kv_restore", "self._get_queues().follow(key, 1)", "pass", _STORE),
     _in_store("level 7 marks an expired job done", "kv_queues", "if counts:", "if True:", _STORE),
     _in_store("a late result is refused", "kv_queues", "self._store._is_level_8() or ", "", _ATTEMPTS),
-    _in_store("a late renewal is refused", "kv_queues", "if not self._store._is_level_8():", "if True:", _ATTEMPTS),
-    _in_store("a job kills workers forever", "kv_queues", "if key in index.taken and", "if False and", _SCRIPTED),
+    _in_store("a late renewal is refused", "kv_queues", "if not store._is_level_8():", "if True:", _ATTEMPTS),
+    _in_store("a suspect's lease stays short", "kv_queues", "if new_ttl_ms or not", "if not", _ATTEMPTS),
+    _in_store("a job kills workers of 0.4 forever", "kv_queues", "if key in index.taken and", "if False and", _GOLDEN),
+    _bug("a job kills workers forever", "consumer", "claim.is_suspect and claim.attempt >", "False and 0 >", _SCRIPTED),
+    _bug("a crash is not stored in time", "consumer", "if has_crashed or claim.is_suspect:", "if False:", _ATTEMPTS),
     _in_store("a delay is cut short", "kv_queues", "max(delay_ms, MIN_TTL_MS)", "max(delay_ms // 2, MIN_TTL_MS)"),
     _bug(
         "a worker overlooks the end of its lease", "claims", "return self.home.now_s() >= self.until_s", "return False"
@@ -40,13 +44,13 @@ QUEUES = (
         'claim.failure_report(self.policy, ""))\n        if claim.on_cutoff',
     ),
     _bug(
-        "a job starts beside itself", "consumer", "(self.policy.name, claim.id) in self.group.held or ", "", _ATTEMPTS
+        "a job starts beside itself", "consumer", "(self.policy.name, claim.id) in group.held or ", "", _ATTEMPTS
     ),
     _bug("suspects run together", "consumer", "self.group.suspect = claim", "pass", _ATTEMPTS),
-    _bug("every crash uses an attempt", "claims", " - min(self.crashes, FREE_CRASHES)", "", _ATTEMPTS),
-    _bug("a failure counts as a crash", "claims", "self.tally.failures + 1", "self.tally.failures", _ATTEMPTS),
+    _bug("every crash uses an attempt", "claims", "return self.tally.failures + 1", "return self.starts", _ATTEMPTS),
+    _bug("a failure counts as a crash", "claims", "failures=self.tally.failures + 1", "", _ATTEMPTS),
     _bug("a stop does not wait for its reports", "workforce", "self.home.now_s() + FLUSH_S", "0"),
-    _bug("a kill in a stop uses an attempt", "consumer", "RUNNING, is_refund=True", "RUNNING", _SCRIPTED),
+    _bug("a kill in a stop uses an attempt", "consumer", "claim.is_stopping = True", "pass", _SCRIPTED),
     _bug(
         "a late outcome displaces the refund",
         "consumer",

@@ -160,7 +160,7 @@ def test_key_is_taken_until_its_job_is_done_cancelled_or_dead(cluster, caplog):
 @pytest.mark.contract("Q3")
 def test_default_retries_span_an_hour_only_with_worker(cluster):
     def span_s(policy):
-        claims = [Claim(None, 0, 0, b"0", b"", 1 + failures, Tally(failures, 0), 0) for failures in range(99)]
+        claims = [Claim(None, 0, 0, b"0", b"", 1 + failures, Tally(failures, 0, 0), 0) for failures in range(99)]
         return sum(claim.failure_report(policy, "").delay_ms for claim in claims) / 1000
 
     queue = Queue(cluster, "q")._queue

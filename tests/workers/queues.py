@@ -191,6 +191,8 @@ class Queues(Workload):
         if was_cut_off and not any(key.endswith(b"/lease") for key, _ in changes):
             raise InvariantError("Q5", f"{job} is still held after the stop of its process")
         records = [json.loads(value) for key, value in changes if value and not key.endswith(b"/lease")]
+        own = f"{job._keepalive.ticket:016x}"
+        records = [each for each in records if each[4] != own or each[3] < job._keepalive.starts]  # not as it began
         if not records and not any(b"/values/" in key for key, _ in changes):
             raise InvariantError("Q5", f"the stop of its process has left {job} to its lease")
         for _, _, _, attempts, worker, error, *_ in records:

@@ -56,7 +56,8 @@ class Shop:
         kind, seconds = job.value
         if kind == "stall":
             worker.freeze(STALL_S)
-        await worker.loop.sleep(seconds)
+        if seconds:
+            await worker.loop.sleep(seconds)
         self._running.remove((worker, job.id))
         if kind == "kill":
             worker.kill()
@@ -89,6 +90,18 @@ def test_result_counts_after_a_stall_if_nobody_has_taken_the_job(shop, in_owner,
     shop.until(lambda: shop.ends and not shop.left(), 60)
 
     assert len(shop.starts) == 1
+
+
+@pytest.mark.contract("Q3")
+def test_job_that_stalls_each_of_several_workers_gets_a_lease_that_is_long_enough(shop):
+    for _ in range(3):
+        shop.start()
+    shop.put(["stall", 0.01])
+
+    shop.until(lambda: shop.ends and not shop.left(), 60)
+
+    assert len(shop.starts) == 3
+    assert not shop.left("dead/")
 
 
 @pytest.mark.contract("Q2")
@@ -147,9 +160,10 @@ def test_job_that_has_seen_its_loss_runs_again_without_using_an_attempt(shop):
 @pytest.mark.contract("Q3")
 @pytest.mark.parametrize("attempts", [1, 3])
 @pytest.mark.parametrize("name", ["q", "other"], ids=["same queue", "another queue"])
-def test_job_that_kills_its_process_takes_no_attempt_from_its_neighbours(shop, attempts, name):
+@pytest.mark.parametrize("after_s", [0, 1])
+def test_job_that_kills_its_process_takes_no_attempt_from_its_neighbours(shop, attempts, name, after_s):
     healthy = [["sleep", seconds] for seconds in (3, 4, 5)]
-    shop.put(["kill", 1])
+    shop.put(["kill", after_s])
     shop.put(*healthy, name=name)
 
     def has_ended():
@@ -158,7 +172,7 @@ def test_job_that_kills_its_process_takes_no_attempt_from_its_neighbours(shop, a
     while not has_ended():
         assert len(shop.left("dead/")) <= 1
         worker = shop.start(names=("q", "other"), attempts=attempts)
-        shop.until(lambda worker=worker: not worker.is_alive or has_ended(), 60)
+        shop.until(lambda worker=worker: not worker.is_alive or has_ended(), 120)
 
     assert {attempt for value, attempt in shop.attempts() if value in healthy} == {1}
     assert [attempt for value, attempt in shop.attempts() if value not in healthy] == [1, 1, *range(1, attempts + 1)]
@@ -174,6 +188,23 @@ def test_jobs_of_one_crash_run_together_again(shop):
     shop.start()
 
     shop.until(lambda: len(shop.starts) == 8)
+
+
+@pytest.mark.contract("Q3")
+def test_jobs_that_release_0_4_has_retried_are_no_suspects(shop):
+    """That release leaves the number of its starts, and nothing in the tally."""
+    shop.put(*[["sleep", 100]] * 4)
+    owner = shop.owners[0]
+    for path, record in shop.left("jobs/ready/").items():
+        id, slot, put_ms, _, *rest = json.loads(record)
+        result(
+            owner,
+            owner.calls.put(queues.PREFIX + f"jobs/ready/{path}".encode(), json.dumps([id, slot, put_ms, 5, *rest])),
+        )
+
+    shop.start()
+
+    shop.until(lambda: len(shop.starts) == 4, 1)
 
 
 @pytest.mark.contract("Q3")

@@ -240,7 +240,7 @@ def test_job_that_kills_its_workers_becomes_a_dead_letter(service):
     owner.loop.spawn(partial(AsyncQueue(owner.calls, "q").put, "poison"))
     for worker in others:
         worker.loop.spawn(partial(die, worker))
-    service.run(8)
+    service.run(12)
 
     assert sum(worker.is_alive for worker in others) == 1
     assert len(queues.keys_under(owner.site.host, "dead/")) == 1

@@ -235,10 +235,10 @@ class Queue:
         if report.state == RUNNING:
             if record.attempts != stored.attempts:
                 self._put(path, record.encode())
-            if marker and marker.lease:
+            if marker and marker.lease and not (self.state.clock and report.delay_ms):
                 self.state = self.state.renew(marker.lease, self._now_ms)
             elif self.state.clock:
-                self._put(path + b"/lease", stored.worker.encode(), ttl_ms)
+                self._put(path + b"/lease", stored.worker.encode(), max(ttl_ms, report.delay_ms))
             else:
                 return False
         elif report.state == FINISHED:
