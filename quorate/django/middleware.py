@@ -24,6 +24,8 @@ class ErrorMiddleware(MiddlewareMixin):
         """Answer an error from the view, or from its template."""
         if isinstance(error, NoEffect) and _IS_RENDERING in request.META:
             error = OutcomeUnknown(f"the view had run before its template raised {type(error).__name__}: {error}")
+        elif isinstance(error, NoEffect) and hasattr(error, "follows_commit"):
+            error = OutcomeUnknown(f"the view had committed before its task raised {type(error).__name__}: {error}")
         return _response(error) if isinstance(error, QuorateError) else None
 
     def process_template_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:

@@ -237,8 +237,8 @@ class Lifecycle:
         try:
             self._on_first_use()
         except Exception as error:
-            self.why_no_work = f"its jobs and workers could not start ({error}); restart its process"
-            logger.error("member {} is not ready: {}", self.settings.name, self.why_no_work)
+            self.why_no_work = "its jobs and workers could not start; see its log, and restart its process"  # public
+            logger.error("member {} could not start its jobs and workers: {}", self.settings.name, error)
 
     def running(self) -> Process:
         """Like `started`, but also raise `MemberClosed` or `MemberFailed`."""

@@ -1,6 +1,7 @@
 """`manage.py quorate_queue`, with nothing but what the site itself has."""
 
 import json
+import re
 
 import pytest
 
@@ -54,6 +55,17 @@ def test_failed_tasks_are_shown_and_run_again_in_dev_mode(project):
     project.append("fixed", "")
     assert ask(project, "requeue", QUEUE, "--all")["requeued"] == 3
     assert "charged 0\ncharged 1\ncharged 2\n" in project.manage("quorate_worker", "--burst")
+
+
+@pytest.mark.parametrize("block", ["if True", "with transaction.atomic()"])
+def test_failed_task_is_run_again_by_the_id_of_its_result(project, block):
+    code = f"from django.db import transaction\nfrom shop.tasks import charge\n{block}: print(charge.enqueue(7).id)"
+    (id,) = re.findall(r"\w{40}default", project.shell(code))
+    project.manage("quorate_worker", "--burst")
+    project.append("fixed", "")
+
+    assert ask(project, "requeue", QUEUE, id)["requeued"] == 1
+    assert "charged 7" in project.manage("quorate_worker", "--burst")
 
 
 def test_server_needs_no_client_port(project):

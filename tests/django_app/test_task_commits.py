@@ -37,7 +37,7 @@ def with_tasks(project):
 
 
 def test_task_waits_for_its_transaction_and_the_backport_works(project):
-    assert "Ran 31 tests" in project.manage("test", "shop.commit_cases", "shop.backport_cases")
+    assert "Ran 32 tests" in project.manage("test", "shop.commit_cases", "shop.backport_cases")
 
 
 @pytest.mark.extended

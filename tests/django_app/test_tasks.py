@@ -79,7 +79,7 @@ def wait_for_attempt(project, process, number):
 
 
 def test_tests_of_the_project_pass(project):
-    assert "Ran 23 tests" in project.manage("test")
+    assert "Ran 25 tests" in project.manage("test")
 
 
 def test_development_server_runs_schedules_and_the_task_of_a_migration(project):

@@ -1,5 +1,8 @@
 """What happens to a job whose worker has stalled."""
 
+from contextlib import suppress
+
+from quorate import JobLost, Queue
 from quorate.raft.machines import kv_queue_commands
 
 
@@ -7,6 +10,13 @@ def expire_claims(client):
     for item in client.scan("quorate/queues/"):
         if item.lease:
             client.revoke(item.lease)
+
+
+def crash(client, name):
+    """Begin a job, and end without a report."""
+    with suppress(JobLost), Queue(client, name, attempts=99).take(0) as job:
+        job._keepalive.lose()
+        expire_claims(client)
 
 
 def steal(client, name):

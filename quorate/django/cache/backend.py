@@ -51,12 +51,12 @@ class Cache(BaseCache):
     def __init__(self, location: str, params: dict[str, Any]) -> None:
         super().__init__(params)
         self._location = location
-        self._given_options = params.get("OPTIONS", {})
+        self._params = params
 
     @cached_property
     def options(self) -> Options:
         """Validated at the first use, since Django creates every cache before our system check can explain it."""
-        return parse_options(self._location, self._given_options)
+        return parse_options(self._location, self._params)
 
     # Reads
 

@@ -26,7 +26,7 @@ class Options:
     ignores_outages: bool
 
 
-def parse_options(location: object, given: Mapping[str, Any]) -> Options:
+def parse_options(location: object, params: Mapping[str, Any]) -> Options:
     """Validate the settings, or raise `ImproperlyConfigured`.
 
     The errors quote no value, since one that is left over from Redis may contain a password.
@@ -36,6 +36,10 @@ def parse_options(location: object, given: Mapping[str, Any]) -> Options:
             "the LOCATION of a Quorate cache is a name, not an address; remove it, or use up to 64 letters, digits, "
             "dots, hyphens and underscores"
         )
+    for name in _KNOWN:
+        if name in params:
+            raise ImproperlyConfigured(f"{name} has no effect beside BACKEND; move it into the cache's OPTIONS")
+    given = params.get("OPTIONS", {})
     unknown = sorted(given.keys() - _KNOWN)
     if unknown:
         hint = ". The cluster's eviction budget limits its size" if "MAX_ENTRIES" in unknown else ""

@@ -91,7 +91,7 @@ class Tasks(BaseTaskBackend):
         if id is None:
             raise TaskResultDoesNotExist(result_id)
         tasks = self._stored(id.label)
-        job_id = tasks.find_job(id.nonce) if id.job == NO_JOB else id.job
+        job_id = tasks.job_of(id)
         record = None if job_id is None else tasks.current(job_id)
         if record is None or record.nonce != id.nonce:
             raise TaskResultDoesNotExist(result_id)

@@ -15,7 +15,7 @@ from quorate.queues import operations
 from quorate.queues.failures import one_line
 from quorate.queues.stored import Record, StoredJobs
 
-MIN_KEPT = 100  # however full the store is; with the largest arguments, they take an eighth of the default quota
+OVERHEAD_BYTES = 1000  # about what the keys of a dead letter take, besides its value
 PAGE_SIZE = 16
 TIMEOUT_S = 5.0
 
@@ -28,12 +28,12 @@ def verdict(path: str, error: BaseException, *, has_run: bool) -> str:
 
 
 def make_room(calls: KeyValueCalls, name: str, limit: int, size_bytes: int) -> None:
-    """Prepare for a dead letter of this size. Failed tasks may take half of the queue's limit, and of the quota."""
+    """Prepare for a dead letter of this size. Dead letters may take half of the queue's limit."""
     jobs = StoredJobs(calls._async, name)
     count = run(operations.dead_count(jobs, TIMEOUT_S))
-    wanted_bytes = size_bytes if count >= MIN_KEPT and _is_half_full(calls) else 0
+    wanted_bytes = size_bytes if _crowd_the_store(calls, count * (size_bytes + OVERHEAD_BYTES)) else 0
     items = calls.scan(jobs.key("dead/"), page_size=PAGE_SIZE)
-    while count >= limit // 2 or (wanted_bytes > 0 and count >= MIN_KEPT):
+    while count >= limit // 2 or wanted_bytes > 0:
         oldest = next((each for each in map(Record.of, items) if _HAS_RUN.match(each.error)), None)
         if oldest is None:
             return
@@ -46,6 +46,7 @@ def make_room(calls: KeyValueCalls, name: str, limit: int, size_bytes: int) -> N
             )
 
 
-def _is_half_full(calls: KeyValueCalls) -> bool:
+def _crowd_the_store(calls: KeyValueCalls, estimate_bytes: int) -> bool:
+    """Whether the store is over half full, and dead letters of about this size take over an eighth of it."""
     usage = calls.usage()
-    return usage.quota is not None and usage.bytes > usage.quota // 2
+    return usage.quota is not None and usage.bytes > usage.quota // 2 and estimate_bytes > usage.quota // 8

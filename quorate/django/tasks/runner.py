@@ -79,11 +79,11 @@ class Runner:
 
     def run(self, job: Job[bytes]) -> None:
         """Run a job's task, and store the result."""
-        record = self._load(job)
-        if record.finished_at:  # the last worker lost the job just after it had stored the result
-            if record.status == TaskResultStatus.FAILED:
-                self.tasks.keep_as_failed(job, f"{record.path} raised {record.errors[-1][0]}")
-            return
+        record = self.tasks.saved(job.id)
+        if record is None or record.status == TaskResultStatus.FAILED:  # a task that has failed was requeued
+            record = Record.decode(job.value)
+        elif record.finished_at:
+            return  # the last worker lost the job just after it had stored the result
         try:
             if job.attempt > WORKER_ATTEMPTS:
                 raise RuntimeError(
@@ -97,16 +97,6 @@ class Runner:
             self._fail(job, record, lookup.stand_in(record.path, self._backend), error, has_run=False)
         else:
             self._attempt(job, record, task)
-
-    def _load(self, job: Job[bytes]) -> Record:
-        saved = self.tasks.saved(job.id)
-        if saved is None:
-            return Record.decode(job.value)
-        if saved.status != TaskResultStatus.FAILED or job._keepalive.starts > 1:
-            return saved
-        requeued = Record.decode(job.value)
-        self.tasks.save(job, requeued)  # at once, or the next attempt would take the old failure for this one's
-        return requeued
 
     def _attempt(self, job: Job[bytes], record: Record, task: Task[..., Any]) -> None:
         record.start(f"{socket.gethostname()[:50]}:{os.getpid()}", _now())

@@ -21,6 +21,7 @@ from quorate.actors.log import logger
 from quorate.actors.runtime.loop import run
 from quorate.client.store.transactions import Transaction
 from quorate.django.process import call_timeout_s, get_member
+from quorate.member.fail_fast import FailFastCalls
 from quorate.queues import operations, stored
 from quorate.queues.errors import JobLost
 from quorate.queues.queue import WORKER_ATTEMPTS, Queue
@@ -63,7 +64,7 @@ class StoredTasks:
     def put(self, record: Record, delay_s: float) -> str:
         """Add a task, and return the id of its job."""
         key = record.nonce if record.is_found_by_nonce else None
-        timeout_s = call_timeout_s(PUT_TIMEOUT_S)
+        timeout_s = run(FailFastCalls(self._member._async).until_leader(call_timeout_s(PUT_TIMEOUT_S)))
         job_id = self.queue.put(record.encode(), delay=delay_s, key=key, priority=record.priority, timeout=timeout_s)
         if key is not None:
             # Workers write the link too. But the job may end before one has started it, or with one of release 0.4.
@@ -72,11 +73,13 @@ class StoredTasks:
                 self._member.put(self._link_key(key), job_id, ttl=ttl, timeout=1.0)
         return job_id
 
-    def find_job(self, nonce: str) -> str | None:
-        """Return the id of the job of a task that `is_found_by_nonce`."""
-        link = self._link_key(nonce)
+    def job_of(self, id: ResultId) -> str | None:
+        """Return the id of a result's job; None if a task that `is_found_by_nonce` is unknown."""
+        if id.job != NO_JOB:
+            return id.job
+        link = self._link_key(id.nonce)
         # The link again at the end, because a worker may have written it, and finished the job, in between.
-        job_id = self._member.get(link) or self._job_with_key(nonce) or self._member.get(link)
+        job_id = self._member.get(link) or self._job_with_key(id.nonce) or self._member.get(link)
         return None if job_id is None else job_id.decode()
 
     def saved(self, job_id: str) -> Record | None:
@@ -101,6 +104,8 @@ class StoredTasks:
 
     def keep_as_failed(self, job: Job[bytes], verdict: str) -> None:
         """Have the job of a failed task become a dead letter as it returns."""
+        if self._limit == 1:
+            return  # it would block the queue
         job._keepalive.verdict = verdict
         with suppress(QuorateError):  # the next failure makes up for it
             failed.make_room(self._member, self.name, self._limit, len(job.value))

@@ -134,6 +134,7 @@ def _put_all(tasks: list[_WaitingTask]) -> None:
             failing_s += time.monotonic() - started_s
             _report(task.result, f"{type(error).__name__}: {error}")
             error.add_note(f"The transaction has committed. The task is {task.result.task.module_path}.")
+            error.follows_commit = True  # type: ignore[attr-defined]  # for `ErrorMiddleware`
             errors.append(error)
     if errors:
         raise errors[0]

@@ -12,14 +12,14 @@ from django.db import connection, transaction
 from django.http import HttpResponse
 from django.tasks import signals
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
-from django.test import TestCase, TransactionTestCase, override_settings
+from django.test import RequestFactory, TestCase, TransactionTestCase, override_settings
 from django.urls import path
 from django.utils import timezone
 from shop import tasks
 from shop.tests import NAME, configured, receiving, status, work
 
 from quorate import Queue, QueueFull, Unavailable
-from quorate.django import member
+from quorate.django import ErrorMiddleware, member
 from quorate.django.tasks import transactions
 from quorate.django.tasks.stored import RESULTS
 
@@ -215,6 +215,14 @@ class WithCommits(InAnyTest, TransactionTestCase):
         self.assertNotIn("a secret", line)
         self.assertEqual((User.objects.count(), ran()), (1, ["callback", "fits", "later"]))
         self.assertRaises(TaskResultDoesNotExist, refused.refresh)
+
+    @configured(OPTIONS={"LIMIT": 1})
+    def test_failed_put_invites_no_retry_of_a_request_that_has_committed(self):
+        tasks.echo.enqueue("fits")
+        with self.assertLogs("quorate", "ERROR"), self.assertRaises(QueueFull) as caught, transaction.atomic():
+            tasks.echo.enqueue("refused")
+        response = ErrorMiddleware(print).process_exception(RequestFactory().post("/"), caught.exception)
+        self.assertEqual(response.status_code, 424)
 
     def test_outage_does_not_cost_a_timeout_for_each_task(self):
         with (

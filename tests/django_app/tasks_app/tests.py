@@ -18,11 +18,10 @@ from shop import tasks
 from quorate import JobLost, OutcomeUnknown, Queue, QueueFull, StoreFull, Unavailable
 from quorate.client.store.transactions import Transaction
 from quorate.django import member
-from quorate.django.tasks import failed
 from quorate.django.tasks.record import MAX_JSON_BYTES
 from quorate.django.tasks.runner import Runner
 from quorate.queues import stored
-from tests.support.stolen_jobs import expire_claims, steal
+from tests.support.stolen_jobs import crash, expire_claims, steal
 from tests.support.waiting import until
 
 NAME = "tasks.default.default"
@@ -196,14 +195,15 @@ class Tests(TestCase):
 
         Queue(member, NAME).requeue()
         self.assertEqual(status(result), "READY")
+        steal(member, NAME)  # by a worker that dies before it begins
+        expire_claims(member)
         work()
         self.assertEqual((status(result), result.errors, Queue(member, NAME).dead_letters()), ("SUCCESSFUL", [], []))
 
     def test_task_that_cannot_start_or_always_crashes_sends_task_finished(self):
         results = [tasks.echo.enqueue(1)]
         for _ in range(15):
-            steal(member, NAME)
-        expire_claims(member)
+            crash(member, NAME)
         results.append(tasks.repeat.enqueue("x", 1))
         finished = []
 
@@ -239,11 +239,27 @@ class Tests(TestCase):
 
     def test_failed_tasks_never_fill_the_store(self):
         member.cluster.set_quota(2**20)
-        with patch.object(failed, "MIN_KEPT", 2), self.assertLogs("django.tasks", "ERROR"):
+        with self.assertLogs("django.tasks", "ERROR"):
             for _ in range(8):
                 tasks.fail.enqueue("x" * 200_000, 0)
                 work()
         self.assertEqual(len(Queue(member, NAME).dead_letters()), 2)
+
+    def test_small_failed_tasks_stay_in_a_store_that_other_keys_fill(self):
+        member.cluster.set_quota(2**20)
+        member.put("ballast", bytes(700_000))
+        with self.assertLogs("django.tasks", "ERROR"):
+            for _ in range(3):
+                tasks.fail.enqueue("x", 1)
+            work()
+        self.assertEqual(len(Queue(member, NAME).dead_letters()), 3)
+
+    @configured(OPTIONS={"LIMIT": 1})
+    def test_failed_task_does_not_take_the_only_place_in_its_queue(self):
+        failed = tasks.fail.enqueue("x", 1)
+        with self.assertLogs("django.tasks", "ERROR"):
+            work()
+        self.assertEqual((status(failed), status(tasks.echo.enqueue(1))), ("FAILED", "READY"))
 
     def test_result_counts_after_the_lease_if_nobody_has_taken_the_job(self):
         result = tasks.echo.enqueue(1)
@@ -264,17 +280,13 @@ class Tests(TestCase):
         work()
         self.assertEqual((status(result), result.attempts), ("SUCCESSFUL", 2))
 
-    def test_task_with_a_result_does_not_run_again(self):
-        for job, dead in ((tasks.echo, 0), (tasks.fail, 1)):
-            job.enqueue(*(["x", 1] if dead else [1]))
-            started = []
-            with receiving(signals.task_started, started.append), self.assertLogs():
-                with receiving(signals.task_finished, lambda _: steal(member, NAME)):
-                    work()
-                expire_claims(member)
-                work()
-            queue = Queue(member, NAME)
-            self.assertEqual((len(started), queue.length(), len(queue.dead_letters())), (1, 0, dead))
+    def test_task_that_has_succeeded_does_not_run_again(self):
+        tasks.echo.enqueue(1)
+        with receiving(signals.task_finished, lambda _: steal(member, NAME)), self.assertLogs("quorate", "ERROR"):
+            work()
+        expire_claims(member)
+        work()
+        self.assertEqual((tasks.calls, Queue(member, NAME).length()), ([1], 0))
 
     def test_result_outlasts_a_brief_outage(self):
         result = tasks.echo.enqueue(1)

@@ -12,6 +12,7 @@ from quorate.cli.commands.asking import NO, USAGE, exit_code
 from quorate.cli.commands.queue import SHOWN_LETTERS
 from quorate.cli.queues import Answer, Queues
 from quorate.django.process import get_member
+from quorate.django.work import has_framework
 from quorate.raft.errors import QuorateError
 
 TIMEOUT_S = 10.0
@@ -35,7 +36,7 @@ class Command(BaseCommand):
         )
         for action in (requeue, discard):
             letters = action.add_mutually_exclusive_group(required=True)
-            letters.add_argument("id", nargs="?", metavar="ID", help="One dead letter.")
+            letters.add_argument("id", nargs="?", metavar="ID", help="One dead letter, or a task's result.")
             letters.add_argument("--all", action="store_true", help="Every dead letter of the queue.")
         for action in (listing, show, requeue, discard):
             action.add_argument("--json", action="store_true", help="Print one JSON object.")
@@ -66,6 +67,21 @@ def _ask(queues: Queues, options: dict[str, Any]) -> Answer:
         case "show":
             return queues.show(options["name"], options["limit"])
         case "requeue":
-            return queues.requeue(options["name"], options["id"])
+            return queues.requeue(options["name"], _job_id(options["name"], options["id"]))
         case _:
-            return queues.discard(options["name"], options["id"])
+            return queues.discard(options["name"], _job_id(options["name"], options["id"]))
+
+
+def _job_id(name: str, id: str | None) -> str | None:
+    """Turn the id of a task's result into that of its job, and leave any other as it is."""
+    if id is None or not has_framework():
+        return id
+    from quorate.django.tasks.ids import ResultId
+    from quorate.django.tasks.runner import our_backends
+
+    if result_id := ResultId.parse(id):
+        for backend in our_backends():
+            tasks = backend._stored(result_id.label)
+            if tasks.name == name:
+                return tasks.job_of(result_id) or id
+    return id
