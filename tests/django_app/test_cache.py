@@ -252,3 +252,8 @@ def test_failed_read_does_not_let_a_save_undo_a_logout(member, cache):
         cache.set("copy", found)
     assert cache.get(SESSION) is None
     assert cache.add(SESSION, {})
+
+
+def test_option_outside_options_is_refused():
+    with pytest.raises(ImproperlyConfigured, match="move it into the cache's OPTIONS"):
+        Cache("", {"IGNORE_EXCEPTIONS": True}).get("key")

@@ -10,6 +10,9 @@ from limits.strategies import STRATEGIES
 from quorate import Member, Unavailable
 from quorate.actors.runtime import background
 from quorate.django.cache import Cache, backend, outages
+from quorate.django.tasks import stored
+from quorate.django.tasks.options import Options
+from quorate.django.tasks.record import Record
 from quorate.limits import AsyncStorage, Storage
 from tests.member.members import QUICK, create, peers_of, running
 from tests.support.waiting import T, until
@@ -173,3 +176,13 @@ def test_guest_fails_at_once_and_finds_the_cluster_again_by_itself(tmp_path, mon
         other.start()
         until(lambda: guest.ready)
         assert new_cache(T).get("key") == 1
+
+
+@pytest.mark.contract("J4")
+def test_enqueue_fails_at_once(survivor, monkeypatch):
+    monkeypatch.setattr(stored, "get_member", lambda: survivor)
+    monkeypatch.setattr(stored, "call_timeout_s", lambda _: HOUR_S)
+    record = Record("shop.tasks.echo", [], {}, "default", 0, None, "abcdefghijkl", "2027-01-01T00:00:00+00:00")
+
+    with pytest.raises(Unavailable, match="no leader was found within 3600 s"):
+        stored.StoredTasks("default", "default", Options()).put(record, delay_s=0)
