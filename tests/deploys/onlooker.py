@@ -101,10 +101,14 @@ class Onlooker:
         self._stopping.pop(site, None)
         self._noted.pop((site, site.power_losses), None)
 
-    def may_contradict(self):
-        """Whether members that all reach each other may be unable to replay what the code in force has done."""
+    def may_contradict(self, machines=()):
+        """Whether members that all reach each other may be unable to replay what the code in force has done.
+
+        Args:
+            machines: their classes; by default, those that their sites have.
+        """
         in_force = self._history.in_force
-        running = [self._releases[site.release] for site in self._sites]
+        running = [self._releases[each] for each in machines or [site.release for site in self._sites]]
         is_edited = any(each.factors != in_force.factors or {*in_force.fields} - {*each.fields} for each in running)
         has_tail = self._effect_index > max(map(self._saved_index, self._sites))
         return is_edited and has_tail and not any(map(self._is_holder, self._sites))

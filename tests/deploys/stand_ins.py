@@ -7,7 +7,7 @@ from functools import partial
 import msgpack
 
 from quorate import QuorateError
-from quorate.actors.errors import SchemaDiffers, TookEffect
+from quorate.actors.errors import ReplayDiffers, SchemaDiffers, TookEffect
 from quorate.raft.errors import OutcomeUnknown
 from quorate.raft.machines import kv_commands
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -208,6 +208,8 @@ class StandIns(Releases):
         return f"{site.host.id} runs a command"
 
     def excuses(self, worker, error):
+        if isinstance(worker, Command) and isinstance(error, ReplayDiffers):
+            return len(self._replicas) == 1 and self._onlooker.may_contradict([worker.release])
         if isinstance(worker, Command) and isinstance(error, SchemaDiffers):
             added = {field for release in self._history.switches.values() for field in release.fields}
             return not added.issubset(self._releases[worker.release].fields)
