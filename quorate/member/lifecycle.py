@@ -40,7 +40,6 @@ from .departure import LIVES_ON_S, Departure, Listener, Notice
 from .errors import MemberClosed, MemberNotReady, MemberNotStarted
 from .launcher import RealLauncher
 from .leadership import BaseJobs
-from .relief import Relief
 from .sharing.process import Process
 from .sharing.protocol import Rendezvous
 from .sharing.rendezvous import DirectoryRendezvous
@@ -51,6 +50,7 @@ if TYPE_CHECKING:
 
     from .guests.search import Dialer
     from .recycling import Recycling
+    from .relief import Relief
 
 RESOLVE_POLL_S = 0.25
 FLUSH_S = 5.0  # how long `stop` waits for the disk, on top of `stop_timeout_ms`
@@ -102,6 +102,14 @@ def _system_recycling(process: Process, workforce: Callable[[], Workforce | None
     return Recycling(process, workforce)
 
 
+def _system_relief(process: Process, jobs: BaseJobs, workforce: Callable[[], Workforce | None]) -> Relief | None:
+    if process.settings.is_dev:
+        return None  # no other member could lead
+    from .relief import Relief
+
+    return Relief(process, jobs, workforce)
+
+
 def _no_ctrl_c() -> AbstractContextManager[Callable[[], bool]]:
     return nullcontext(lambda: False)
 
@@ -150,7 +158,7 @@ THIS_PROCESS = ProcessPorts(
     _system_stop_signals,
     _system_ctrl_c,
     _system_recycling,
-    Relief,
+    _system_relief,
 )
 
 

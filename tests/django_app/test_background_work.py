@@ -109,8 +109,10 @@ def test_worker_whose_threads_could_not_start_is_not_ready(project):
     project.configure(NO_THREADS)
     server = project.start(UWSGI, **production(project))  # it keeps a worker whose start has raised
 
-    server.until(lambda: "can't start new thread" in server.get("/quorate/readyz").text, "for the reason")
-    assert server.get("/quorate/readyz").status_code == 503
+    server.until(lambda: "workers could not start" in server.get("/quorate/readyz").text, "for the reason")
+    response = server.get("/quorate/readyz")
+    assert (response.status_code, "thread" in response.text) == (503, False)  # the public sees no exception
+    server.until(lambda: "can't start new thread" in server.log, "for the cause")
 
 
 def test_back_end_with_workers_that_cannot_be_imported_stops_the_start(project):
