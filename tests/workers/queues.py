@@ -288,7 +288,7 @@ class Queues(Workload):
             self._check_store(leader)
 
     async def _consume(self, worker, queue):
-        while worker.is_open:
+        while worker.is_alive and not (worker.is_closing or worker.process.is_over):  # its owner's failure may pass
             await self._call("take", self._take(worker, queue))
             await worker.loop.sleep(self._rng.pick((0.001, 0.1)))
 
