@@ -240,7 +240,7 @@ def test_page_shows_a_rollout_with_its_labels_as_text(tmp_path, closing, pages):
     later = """
         const { cluster } = window.quorate;
         const release = { ...cluster.release, mixed_s: 900 };
-        return import("./verdict.js").then(({ verdict }) => verdict({ ...cluster, release }).words);
+        return import("./verdict.js").then(({ verdict }) => verdict({ ...cluster, release }, []).words);
     """
     until(lambda: "n3 still has other code" in page.run(later))
 
@@ -277,7 +277,7 @@ def test_page_status_and_metrics_show_unsaved_changes_and_then_the_backup(tmp_pa
             const modules = Promise.all([import("./verdict.js"), import("./bucket.js")]);
             return modules.then(([{ verdict }, { drawBucket }]) => {
                 drawBucket({ ...cluster, bucket });
-                return [verdict({ ...cluster, bucket }).words, document.querySelector("#bucket li").textContent];
+                return [verdict({ ...cluster, bucket }, []).words, document.querySelector("#bucket li").textContent];
             });
         """
         idle, line = page.run(later % 0)

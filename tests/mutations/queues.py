@@ -26,7 +26,7 @@ QUEUES = (
     _in_store("a restore loses priorities", "kv_queue_index", "self.follow(key, len(self.prefix))", "pass", _STORE),
     _in_store("a restore loses the index", "kv_restore", "self._get_queues().follow(key, 1)", "pass", _STORE),
     _in_store("level 7 marks an expired job done", "kv_queues", "if counts:", "if True:", _STORE),
-    _in_store("a late result is refused", "kv_queues", "self._store._is_level_8() or ", "", _ATTEMPTS),
+    _in_store("a late result is refused", "kv_queues", "self._store._is_level_8() or ", "", _STORE),
     _in_store("a late renewal is refused", "kv_queues", "if not store._is_level_8():", "if True:", _ATTEMPTS),
     _in_store("a suspect's lease stays short", "kv_queues", "if new_ttl_ms or not", "if not", _ATTEMPTS),
     _in_store("a job kills workers of 0.4 forever", "kv_queues", "if key in index.taken and", "if False and", _GOLDEN),

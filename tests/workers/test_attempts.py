@@ -171,6 +171,7 @@ def test_job_that_kills_its_process_takes_no_attempt_from_its_neighbours(shop, a
 
     while not has_ended():
         assert len(shop.left("dead/")) <= 1
+        assert len(shop.starts) < 30
         worker = shop.start(names=("q", "other"), attempts=attempts)
         shop.until(lambda worker=worker: not worker.is_alive or has_ended(), 120)
 
