@@ -182,7 +182,7 @@ class Stored(Daemons):
             with mail.take(T) as job:
                 assert job.id == self._ids[job.value]
                 attempts[job.value] = job.attempt
-        assert attempts == {"dead": 1, "abandoned": 2, "waiting": 1}
+        assert attempts == {"dead": 1, "abandoned": 1, "waiting": 1}  # its crash is free
         with pytest.raises(QueueEmpty), mail.take(0):
             pass
         cancelled = [state for state in ("retried", "delayed", "running") if mail.cancel(self._ids[state], timeout=T)]
