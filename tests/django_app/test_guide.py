@@ -68,7 +68,8 @@ MORE_TESTS = """
 
         def test_reports_are_enqueued(self):
             queue = Queue(member, "tasks.default.default")
-            reports.close_day(date.today())
+            with self.captureOnCommitCallbacks(execute=True):  # the guide of 0.4.0 enqueues in `on_commit`
+                reports.close_day(date.today())
             schedules.morning_report(SimpleNamespace(at=timezone.now()))
             assert queue.length() == 2
 
