@@ -8,6 +8,7 @@ from functools import partial
 from types import SimpleNamespace
 from unittest.mock import patch
 
+from gevent import get_hub
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from quorate.actors.runtime import background
@@ -142,6 +143,7 @@ def _is_child_of_master():
 
 def simulated_threads(now_s, write):
     """Return a context in which the member's modules get their threads, clock and process from the simulator."""
+    get_hub()  # now, or it would belong to the first simulated thread that needs it
     threading = SimpleNamespace(Thread=Thread, Event=Event, current_thread=getcurrent)
     clocks = SimpleNamespace(monotonic_s=now_s)
     os = SimpleNamespace(getpid=_in_threads(lambda: getcurrent().app.pid, lifecycle.os.getpid), write=write)
