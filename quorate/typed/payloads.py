@@ -11,6 +11,7 @@ For this, a payload names every field that its writer knows; see `Encoding.is_co
 from __future__ import annotations
 
 from collections.abc import Set
+from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any
 
@@ -53,14 +54,22 @@ class _Differences:
             )
 
 
+# One encoding serves all payloads, since copying it would take longer than reading a small one.
+_differences: ContextVar[_Differences] = ContextVar("differences")
+_READING = replace(VALUE_2, on_record=lambda owner, names, plain: _differences.get().note(owner, names, plain))
+
+
 def read_payload(kind: Kind, data: bytes) -> Any:
     """Like `Kind.read`, but unpack the value first, and raise `Misfit` if a field may have been renamed."""
     differences = _Differences()
     plain = unpack(data, differences.remove_absent)
+    token = _differences.set(differences)
     try:
-        value = kind.read(plain, replace(VALUE_2, on_record=differences.note))
+        value = kind.read(plain, _READING)
     except Misfit:
         differences.check()  # a rename explains best why a required field is missing
         raise
+    finally:
+        _differences.reset(token)
     differences.check()
     return value
