@@ -175,9 +175,9 @@ class DelayedJobs(Program):
             async with AsyncQueue(worker.calls, name, int).take(0):
                 self._check(name, *job, began, is_ready=True)
         except QueueEmpty:
-            if worker.is_open:  # one that closes claims nothing
+            if worker.is_open:  # one that closes may have claimed the job, and found no majority to return it to
                 self._check(name, *job, began, is_ready=False)
-            self._waiting[name] = job
+                self._waiting[name] = job
 
     def _check(self, name, delay_s, span, began, is_ready):
         job = f"the job of {name}, put at {span.ended.virtual_s:.4f} with the delay {delay_s},"
