@@ -43,9 +43,7 @@ QUEUES = (
         "claim.refund_report())\n        if claim.on_cutoff",
         'claim.failure_report(self.policy, ""))\n        if claim.on_cutoff',
     ),
-    _bug(
-        "a job starts beside itself", "consumer", "(self.policy.name, claim.id) in group.held or ", "", _ATTEMPTS
-    ),
+    _bug("a job starts beside itself", "consumer", "(self.policy.name, claim.id) in group.held or ", "", _ATTEMPTS),
     _bug("suspects run together", "consumer", "self.group.suspect = claim", "pass", _ATTEMPTS),
     _bug("every crash uses an attempt", "claims", "return self.tally.failures + 1", "return self.starts", _ATTEMPTS),
     _bug("a failure counts as a crash", "claims", "failures=self.tally.failures + 1", "", _ATTEMPTS),
