@@ -3,16 +3,23 @@
 import os
 import sys
 
-from bench import cache
+import pytest
+
+from bench.cache.servers import INSTALL, is_installed
 from tests.support.daemons import CHECKOUT
 from tests.support.timeouts import run
 
+ROWS = {"calls": 4, "site": 3, "gil": 4, "threads": 4, "pauses": 5, "memory": 2}
 
-def test_every_caller_and_call_is_measured():
-    ran = run([sys.executable, "-m", "bench.cache", "--rounds=1"], 180, os.environ, CHECKOUT)
 
-    if cache.is_installed():
+@pytest.mark.linux
+@pytest.mark.parametrize("part", ROWS)
+def test_every_part_prints_its_table(part):
+    ran = run([sys.executable, "-m", "bench.cache", part, "--rounds=1"], 180, os.environ, CHECKOUT)
+
+    if is_installed():
         assert ran.returncode == 0, ran.stderr
-        assert ran.stdout.count("×") == 4 * len(cache.CASES)
+        header, _, *rows = ran.stdout.strip().splitlines()
+        assert [row.count("|") for row in rows] == [header.count("|")] * ROWS[part]
     else:
-        assert cache.INSTALL in ran.stderr
+        assert INSTALL in ran.stderr

@@ -1,0 +1,1 @@
+"""Compares the Django cache with Django's Redis back end, and measures what its defaults cost."""
