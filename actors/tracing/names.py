@@ -21,7 +21,13 @@ _OF_STORE = {
     store.LEASES: "leases",
     store.USAGE: "usage",
 }
-_UPDATES = {kv_updates.INCREMENT: "incr", kv_updates.SET_TTL: "expire", kv_updates.HIT: "hit", kv_updates.USE: "use"}
+_UPDATES = {
+    kv_updates.INCREMENT: "incr",
+    kv_updates.SET_TTL: "expire",
+    kv_updates.HIT: "hit",
+    kv_updates.SLIDING_HIT: "hit",
+    kv_updates.USE: "use",
+}
 
 
 def store_operation(request: bytes) -> str:

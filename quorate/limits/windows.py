@@ -4,16 +4,19 @@ A hit is admitted by one command, so contenders never overwrite each other. Time
 clock affects the reset time that it reports, but never what it admits. The store never evicts a limit. While their
 space is full, it refuses new ones, and so do these classes.
 
-A fixed window is a counter with a TTL. A moving window is a key that the store maintains; see `kv_windows`. A sliding
-window keeps a running *total* of the admitted cost, so each hit has a *position*: the total before it. It finds the
-position at which the window starts, and then increments the total up to that position plus the limit. A slow caller
-works with an outdated start, which only makes it stricter. While a cluster is below feature level 8, moving windows
-work like that too. The keys of a limit sort so that one short range query reads all that a hit needs:
+A fixed window is a counter with a TTL. A moving or a sliding window is a key that the store maintains; see `kv_windows`
+and `kv_sliding`.
+
+While a cluster is below feature level 8, those two keep a running *total* of the admitted cost instead, so each hit has
+a *position*: the total before it. It finds the position at which the window starts, and then increments the total up to
+that position plus the limit. A slow caller works with an outdated start, which only makes it stricter. The keys of a
+limit sort so that one short range query reads all that such a hit needs:
 
     count           the counter of a fixed window
-    period          where the previous and the current period start; its TTL says when the next one is due
-    total           the running total, whose TTL is renewed once per period
+    period          below level 8: where the previous and the current period start; its TTL says when the next is due
+    total           below level 8: the running total, whose TTL is renewed once per period
     used/POSITION   below level 8: hits from this position on may be in the moving window; it expires when they leave it
+    weighted        the sliding window
     window          the moving window
 """
 
@@ -217,6 +220,31 @@ class SlidingWindow(_RunningTotal):
     """Counts the hits of the current period, and a share of the previous period's that shrinks as time passes."""
 
     async def acquire(self, limit: int, amount: int) -> bool:
+        try:
+            is_admitted, previous_cost, current_cost, left_s = await self._hit(amount, limit)
+        except StoreFull:
+            return False
+        except CommandRefused:
+            return await self._acquire_below_level_8(limit, amount)
+        return is_admitted or (not amount and math.floor(previous_cost * left_s / self._expiry) + current_cost <= limit)
+
+    async def stats(self) -> tuple[int, float, int, float]:
+        """Return the previous period's cost and for how long it still counts, then the same for the current one."""
+        try:
+            _, previous_cost, current_cost, left_s = await self._hit(0, 0)
+        except StoreFull:
+            return 0, 0, EXHAUSTED, 2 * self._expiry - TTL_RESOLUTION_S
+        except CommandRefused:
+            previous_cost, current_cost, left_s = await self._costs_below_level_8()
+        # `limits` takes this modulo the period, so a whole period would mean that the reset is due now.
+        current_left_s = min(left_s, self._expiry - TTL_RESOLUTION_S)
+        return previous_cost, left_s, current_cost, current_left_s + self._expiry
+
+    async def _hit(self, amount: int, limit: int) -> tuple[bool, int, int, float]:
+        key = self._prefix + b"weighted"
+        return await updates.sliding_hit(self._calls, key, self._expiry, amount, limit, self._deadline.left_s)
+
+    async def _acquire_below_level_8(self, limit: int, amount: int) -> bool:
         while True:
             state, periods = await self._read_periods()
             share = math.floor((periods.current - periods.previous) * periods.left_s / self._expiry)
@@ -224,23 +252,13 @@ class SlidingWindow(_RunningTotal):
             if state.position + amount > maximum:
                 return False
             if not periods.is_stored:
-                try:
-                    await self._begin_period(state, periods.previous, ttl=periods.left_s + self._expiry)
-                except StoreFull:
-                    return False
+                await self._begin_period(state, periods.previous, ttl=periods.left_s + self._expiry)
             elif await self._add(amount, maximum):
                 return True
 
-    async def stats(self) -> tuple[int, float, int, float]:
-        """Return the previous period's cost and for how long it still counts, then the same for the current one."""
+    async def _costs_below_level_8(self) -> tuple[int, int, float]:
         state, periods = await self._read_periods()
-        if state.total is None and await self._is_refused():
-            return 0, 0, EXHAUSTED, 2 * self._expiry - TTL_RESOLUTION_S
-        previous_cost = periods.current - periods.previous
-        current_cost = state.position - periods.current
-        # `limits` takes this modulo the period, so a whole period would mean that the reset is due now.
-        current_left_s = min(periods.left_s, self._expiry - TTL_RESOLUTION_S)
-        return previous_cost, periods.left_s, current_cost, current_left_s + self._expiry
+        return periods.current - periods.previous, state.position - periods.current, periods.left_s
 
     async def _read_periods(self) -> tuple[_State, _Periods]:
         while True:

@@ -9,7 +9,7 @@ Each resolves to at most one put, so watches, the quota and eviction treat it li
 
 import struct
 
-from . import kv_windows
+from . import kv_sliding, kv_windows
 from .kv_commands import (
     PUT,
     PUT_WITH_TTL,
@@ -22,7 +22,7 @@ from .kv_commands import (
     take_number,
 )
 from .kv_outcomes import CONFLICT, DONE, INVALID, Result
-from .kv_transactions import MAX_NUMBER, number_field, take_revision, take_ttl
+from .kv_transactions import MAX_NUMBER, MAX_TTL_MS, number_field, take_revision, take_ttl
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,6 +36,7 @@ INCREMENT = 1
 SET_TTL = 2
 HIT = 3
 USE = 4
+SLIDING_HIT = 5
 
 MIN_NUMBER = -MAX_NUMBER - 1
 OVERFLOW = "the sum does not fit a signed 64-bit integer"
@@ -125,6 +126,8 @@ class Hit:
         ttl_ms: the window's period.
     """
 
+    KIND = HIT
+
     def __init__(self, key: bytes, ttl_ms: int, amount: int, limit: int) -> None:
         self.key = key
         self.ttl_ms = ttl_ms
@@ -134,11 +137,25 @@ class Hit:
     def encode(self) -> bytes:
         """Return the command, or raise `OutOfBounds`."""
         numbers = number_field("amount", self.amount) + number_field("limit", min(self.limit, kv_windows.MAX_COST))
-        return _head(HIT, self.key, self.ttl_ms) + numbers
+        return _head(self.KIND, self.key, self.ttl_ms) + numbers
 
     def resolve(self, store: "UpdatedStore") -> "Resolved":
         """Decide what to do with the key."""
         return kv_windows.admit(store, self.key, self.ttl_ms, self.amount, self.limit)
+
+
+class SlidingHit(Hit):
+    """A `Hit` of a sliding window; see `kv_sliding`.
+
+    The result's value holds whether the amount was added, the costs of the previous and of the current period, and the
+    milliseconds that are left of the current one.
+    """
+
+    KIND = SLIDING_HIT
+
+    def resolve(self, store: "UpdatedStore") -> "Resolved":
+        """Decide what to do with the key."""
+        return kv_sliding.admit(store, self.key, self.ttl_ms, self.amount, self.limit)
 
 
 class Use:
@@ -164,7 +181,7 @@ def decode(data: bytes, knows_time: bool = True) -> "Increment | SetTtl | Hit | 
         MalformedCommand: the bytes are not such a command.
     """
     kind, at = take_number(data, len(UPDATE_PREFIX), 1, "kind")
-    if not INCREMENT <= kind <= (USE if knows_time else SET_TTL):
+    if not INCREMENT <= kind <= (SLIDING_HIT if knows_time else SET_TTL):
         raise MalformedCommand(f"there is no update {kind}")
     key, ttl_at = take_key(data, at)
     ttl_ms, at = take_number(data, ttl_at, 8, "ttl")
@@ -178,13 +195,17 @@ def decode(data: bytes, knows_time: bool = True) -> "Increment | SetTtl | Hit | 
         if ttl_ms:
             raise MalformedCommand("a use has no ttl")
         return Use(key)
-    if kind == HIT:
+    if kind in (HIT, SLIDING_HIT):
         amount, at = take_revision(data, at, "amount")
         limit, at = take_revision(data, at, "limit")
         check_end(data, at)
         if not ttl_ms or limit > kv_windows.MAX_COST:
             raise MalformedCommand("a hit needs a ttl, and a limit below 2**48")
-        return Hit(key, ttl_ms, amount, limit)
+        if kind == HIT:
+            return Hit(key, ttl_ms, amount, limit)
+        if 2 * ttl_ms > MAX_TTL_MS:
+            raise MalformedCommand("the period of a sliding window must be at most half of the longest ttl")
+        return SlidingHit(key, ttl_ms, amount, limit)
     flags, at = take_number(data, at, 1, "flags")
     amount, at = _take_signed(data, at, "amount")
     maximum, at = _take_signed(data, at, "maximum")

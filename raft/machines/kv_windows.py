@@ -32,10 +32,9 @@ def admit(
     store: "UpdatedStore", key: bytes, period_ms: int, amount: int, limit: int
 ) -> "tuple[Operation | None, Result]":
     """Return the put that adds a hit, if its window has room, and the result; see `kv_updates.Hit`."""
-    if not amount and key.startswith(LIMITS_ROOT) and store._value_of(key) is None:
-        refusal = store._refusal_of([(PUT, key, bytes(NEW_LIMIT_BYTES), 0)])
-        if refusal is not None:
-            return None, refusal
+    refusal = None if amount else refusal_of_new_limit(store, key)
+    if refusal is not None:
+        return None, refusal
     marks, now_ms = _window_of(store, key)
     first = _first_since(marks, now_ms, period_ms)
     total = _total_at(marks, len(marks) - _MARK)
@@ -53,6 +52,14 @@ def admit(
     mark = ((now_ms & MAX_COST) << 48 | (total + amount) & MAX_COST).to_bytes(_MARK, "big")
     put = PUT_WITH_TTL, key, marks[first - _MARK : end] + mark, period_ms
     return put, Result(DONE, (True, cost + amount, age_ms))
+
+
+def refusal_of_new_limit(store: "UpdatedStore", key: bytes) -> "Result | None":
+    """Return the refusal that a first hit would get, if a limit has no key yet and their space is full."""
+    if not key.startswith(LIMITS_ROOT) or store._value_of(key) is not None:
+        return None
+    refusal: Result | None = store._refusal_of([(PUT, key, bytes(NEW_LIMIT_BYTES), 0)])
+    return refusal
 
 
 def _window_of(store: "UpdatedStore", key: bytes) -> "tuple[bytes, int]":
@@ -90,20 +97,21 @@ def _in_single_keys(store: "UpdatedStore", key: bytes) -> "tuple[int, int]":
     """Return the cost of the hits that `quorate.limits` has stored below level 8, and the time left to the oldest."""
     prefix = key[: key.rfind(b"/") + 1]
     total = store._live_value_of(prefix + b"total")
-    if total is None or not _is_number(total):
+    if total is None or not is_number(total):
         return 0, 0
     _, found, next_key = store._range(prefix + b"used/", prefix + b"used0", 1)
     if not found and next_key is not None:  # thousands are overdue, and this one may be too
         found = [(next_key, b"", 0, store._leases.of.get(next_key, 0))]
     for used, _, _, id in found:
         position = used[len(prefix) + 5 :]
-        if id and _is_number(position):
+        if id and is_number(position):
             left_ms = store._leases.remaining_ms(store._leases.by_id[id], store._now_ms)
             return max(int(total) - int(position), 0), max(left_ms, 0)
     return 0, 0
 
 
-def _is_number(digits: bytes) -> bool:
+def is_number(digits: bytes) -> bool:
+    """Whether these are the decimal digits of a position in a running total."""
     return len(digits) <= 19 and digits.isdigit()
 
 

@@ -14,7 +14,7 @@ from quorate.raft.machines.kv_commands import (
     PUT,
     PUT_WITH_TTL,
 )
-from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, Use
+from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, SlidingHit, Use
 
 SESSION = EVICTABLE_ROOT + b"sessions/a"
 HIT = Hit(LIMITS_ROOT + b"a/window", 1000, 1, 3).encode()
@@ -40,6 +40,7 @@ def samples():
         Increment(EVICTABLE_ROOT + b"g/a", 1, 1000).encode(),
         SetTtl(b"a", 100).encode(),
         HIT,
+        SlidingHit(LIMITS_ROOT + b"a/weighted", 1000, 1, 3).encode(),
         Use(SESSION).encode(),
         GET_USED + SESSION,
         kv_leases.keep_alive(2),

@@ -7,7 +7,7 @@ from quorate.raft.entries import COMMAND, Entry
 from quorate.raft.machines import kv_commands, kv_leases, kv_quota
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.kv_commands import EVICTABLE_ROOT, LIMITS_ROOT
-from quorate.raft.machines.kv_updates import Hit, Increment, Use
+from quorate.raft.machines.kv_updates import Hit, Increment, SlidingHit, Use
 from quorate.raft.machines.session_commands import plain, set_time
 from quorate.raft.machines.session_table import SessionLimits
 from quorate.raft.machines.sessions import SessionMachine
@@ -42,6 +42,21 @@ def run_entries():
 
 def test_entries_have_their_golden_encodings_and_effects():
     assert run_entries() == json.loads(GOLDEN.read_text())
+
+
+def test_sliding_window_has_its_golden_command_and_value():
+    command = bytes.fromhex("05fe05 000177 00000000000003e8 0000000000000002 0000000000000003")
+    store = KeyValue()
+    store.__quorate_level__(8)
+    store.__quorate_time__(1, WALL_MS, WALL_MS)
+    results = []
+    for now_ms in (0, 1000, 1250):
+        store.pass_time(now_ms)
+        results.append(store.apply(command).value)
+
+    assert command == SlidingHit(b"w", 1000, 2, 3).encode()
+    assert results == [(True, 0, 2, 1000), (False, 2, 0, 1000), (True, 2, 2, 750)]
+    assert list(store.items()) == [(b"w", bytes.fromhex("000000000002 000000000002"))]
 
 
 def test_golden_snapshot_keeps_deadlines_uses_and_hits():

@@ -29,6 +29,7 @@ FLOODS = (
     _bug("a lost session goes unreported", _EVICTION, "int(key in self._uses or group", "int(group"),
     _bug("a full space admits every hit", "quorate/limits/windows", "return EXHAUSTED\n", "return 0\n"),
     _bug("a moving window forgets early", "raft/machines/kv_windows", "& MAX_COST > period_ms", "& MAX_COST > 500"),
+    _bug("a sliding window forgets its period", "raft/machines/kv_sliding", "<= period_ms", "<= 2 * period_ms"),
     # A TTL and a delay count real time.
     _bug("downtime does not count", _DEADLINES, "wall_ms = now_ms + self.earliest_ms", "wall_ms = now_ms"),
     _bug("a key expires by the latest time", _DEADLINES, "earliest_ms - self.origin_ms", "latest_ms - self.origin_ms"),

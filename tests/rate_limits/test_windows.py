@@ -22,12 +22,13 @@ pytestmark = pytest.mark.contract("J5")
 
 FIXED, MOVING, SLIDING = "fixed-window", "moving-window", "sliding-window-counter"
 UPGRADING = "moving-window below level 8"
-every_strategy = pytest.mark.parametrize("strategy", [FIXED, MOVING, UPGRADING, SLIDING])
+SLIDING_UPGRADING = "sliding-window-counter below level 8"
+every_strategy = pytest.mark.parametrize("strategy", [FIXED, MOVING, UPGRADING, SLIDING, SLIDING_UPGRADING])
 
 
 @pytest.fixture
 def cluster(strategy):
-    level = 7 if strategy == UPGRADING else 8
+    level = 7 if strategy in (UPGRADING, SLIDING_UPGRADING) else 8
     with LocalCluster(3, config=LOCAL_CONFIG.replaced(feature_level=level)) as cluster:
         yield cluster
 
@@ -83,7 +84,9 @@ def admitted(limiter, limit, callers, hits=1):
     return sum(greenlet.get() for greenlet in greenlets)
 
 
-@pytest.mark.parametrize(("strategy", "entries"), [(FIXED, 1), (MOVING, 1), (UPGRADING, 3), (SLIDING, 2)])
+@pytest.mark.parametrize(
+    ("strategy", "entries"), [(FIXED, 1), (MOVING, 1), (SLIDING, 1), (UPGRADING, 3), (SLIDING_UPGRADING, 3)]
+)
 def test_contenders_get_exactly_the_limit_with_few_small_entries(limiter, commands, entries):
     callers, hits = 32, 5
 
@@ -93,7 +96,19 @@ def test_contenders_get_exactly_the_limit_with_few_small_entries(limiter, comman
     assert max(map(len, commands)) < 400
 
 
-@pytest.mark.parametrize("strategy", [UPGRADING, SLIDING])
+@pytest.mark.parametrize("strategy", [FIXED, MOVING, SLIDING])
+def test_each_hit_is_one_request(limiter, commands, monkeypatch):
+    monkeypatch.delattr(AsyncKeyValueCalls, "_query")
+    limit = parse("2/second")
+
+    assert admitted(limiter, limit, 1, hits=3) == 2
+    gevent.sleep(1.6)
+    assert limiter.hit(limit)
+
+    assert len(commands) == 4
+
+
+@pytest.mark.parametrize("strategy", [UPGRADING, SLIDING_UPGRADING])
 @pytest.mark.parametrize("step", range(4))
 def test_limit_is_exact_wherever_others_overtake_a_hit(limiter, paused_hit, step):
     limit = parse("3/hour")
@@ -161,6 +176,21 @@ def test_hits_from_before_level_8_count_until_they_leave_the_window(tmp_path, st
         assert admitted(limiter, limit, 3) == 2
 
 
+@pytest.mark.parametrize("strategy", [SLIDING])
+def test_sliding_window_from_before_level_8_keeps_its_hits_and_its_period(tmp_path, strategy):
+    limit = parse("10 per 20 seconds")
+    with LocalCluster(1, directory=tmp_path, config=LOCAL_CONFIG.replaced(feature_level=7)) as cluster:
+        assert admitted(STRATEGIES[strategy](Storage(client=cluster)), limit, 6) == 6
+
+    with LocalCluster(directory=tmp_path) as cluster:
+        gevent.sleep(10)
+        limiter = STRATEGIES[strategy](Storage(client=cluster))
+        assert admitted(limiter, limit, 6) == 4
+        assert any(item.key.endswith(b"/weighted") for item in cluster.scan())
+        gevent.sleep(18.5)
+        assert admitted(limiter, limit, 6) == 5  # 5.7 of the 10 still count
+
+
 @every_strategy
 def test_wall_clocks_do_not_affect_what_is_admitted(limiter, monkeypatch):
     results = []
@@ -205,7 +235,7 @@ def test_stats_do_not_count_a_hit_that_has_no_time_left(limiter, monkeypatch):
             assert stats.reset_time > 0
 
 
-@pytest.mark.parametrize("strategy", [SLIDING])
+@pytest.mark.parametrize("strategy", [SLIDING, SLIDING_UPGRADING])
 def test_previous_period_counts_less_as_time_passes(limiter):
     limit = parse("4 per 4 seconds")
     assert admitted(limiter, limit, 6) == 4
@@ -251,7 +281,7 @@ def test_no_moving_window_exceeds_the_limit_while_callers_stall_and_leaders_die(
     assert sum(cost for _, _, cost in hits) > 18
 
 
-@pytest.mark.parametrize("strategy", [UPGRADING, SLIDING])
+@pytest.mark.parametrize("strategy", [UPGRADING, SLIDING_UPGRADING])
 def test_caller_that_was_frozen_while_the_total_started_over_is_not_admitted(limiter, monkeypatch):
     limit = parse("1/second")
     incr = AsyncKeyValueCalls.incr

@@ -1,4 +1,4 @@
-"""A model of evictable keys and moving windows, for `store_model`. It has no index: every answer scans the keys.
+"""A model of evictable keys and rate limits, for `store_model`. It has no index: every answer scans the keys.
 
 Each function takes a `store_model.State`. One with a `clock` tells caches, sessions and limits apart.
 """
@@ -121,6 +121,44 @@ def hit(
         del marks[-1]
     marks.append((present_ms, total + amount))
     return b"".join((number % _WRAP).to_bytes(6) for mark in marks for number in mark), (True, cost + amount, age_ms)
+
+
+def slide(
+    state: Any, now_ms: int, key: bytes, period_ms: int, amount: int, limit: int
+) -> tuple[tuple[bytes, int | None] | None, tuple[bool, int, int, int]]:
+    """Like `hit`, for a sliding window. Its new value comes with a TTL, or with None if the key keeps its own."""
+    item = state.items.get(key)
+    is_stored = _has_ttl(state, item) and len(item.value) == 12
+    if is_stored:
+        previous, current = divmod(int.from_bytes(item.value), _WRAP)
+        left_ms = max(state.remaining_ms(item.lease, now_ms), 0) - period_ms
+    else:
+        previous, current, left_ms = _running_total(state, key[: key.rfind(b"/") + 1], now_ms, period_ms)
+    if left_ms <= 0:
+        previous, current, left_ms, is_stored = current, 0, left_ms + period_ms, False
+    left_ms = min(left_ms, period_ms)
+    if not amount or previous * left_ms // period_ms + current + amount > limit:
+        return None, (False, previous, current, left_ms)
+    value = previous.to_bytes(6) + (current + amount).to_bytes(6)
+    return (value, None if is_stored else left_ms + period_ms), (True, previous, current + amount, left_ms)
+
+
+def _running_total(state: Any, folder: bytes, now_ms: int, period_ms: int) -> tuple[int, int, int]:
+    """Return the costs of a sliding window from below level 8, and the time until its period ends, or ended."""
+    _, starts = state.read(("get", folder + b"period"))
+    _, total = state.read(("get", folder + b"total"))
+    item = state.items.get(folder + b"period")
+    positions = [*(starts or b"").split(b" "), total or b""]
+    if not (_has_ttl(state, item) and len(positions) == 3 and all(map(_DIGITS.fullmatch, positions))):
+        return 0, 0, period_ms
+    previous, current, end = map(int, positions)
+    left_ms = max(state.remaining_ms(item.lease, now_ms), 0) - period_ms
+    return (current - previous) % _WRAP, (end - current) % _WRAP, left_ms
+
+
+def _has_ttl(state: Any, item: Any) -> bool:
+    lease = item and state.leases.get(item.lease)
+    return bool(lease and lease.is_implicit)
 
 
 def _window(state: Any, key: bytes, now_ms: int) -> tuple[list[tuple[int, int]], int]:

@@ -33,9 +33,10 @@ COMMANDS = (
     b"\4" + _KEY + b"\2" + _VALUE,  # a cas with an unknown flag
     b"\5\1\x09" + _KEY + b"\0\0",  # an unknown condition
     b"\5\0\1\x09" + _KEY + b"\0",  # an unknown operation in a transaction
-    b"\5\xfe\5" + _KEY + _ZERO + b"\0" + _ONE + _ZERO,  # an unknown update
+    b"\5\xfe\6" + _KEY + _ZERO + b"\0" + _ONE + _ZERO,  # an unknown update
     b"\5\xfe\3" + _KEY + _ZERO + _ONE + _ONE,  # a hit without a period
     b"\5\xfe\3" + _KEY + _SECOND + _ONE + (2**48).to_bytes(8),  # a limit that is too high
+    b"\5\xfe\5" + _KEY + (2**34).to_bytes(8) + _ONE + _ONE,  # a sliding window that is too long
     b"\5\xfe\4" + _KEY + _SECOND,  # a use with a TTL
     b"\5\xfe\2" + _KEY + _ONE,  # a new TTL that is too short
     b"\5\xfe\1" + _KEY + _ZERO + b"\4" + _ONE + _ZERO,  # an increment with an unknown flag

@@ -340,7 +340,8 @@ def meaning_of(request: bytes) -> Command:
         if isinstance(update, kv_updates.SetTtl):
             return "set-ttl", update.key, update.ttl_ms
         if isinstance(update, kv_updates.Hit):
-            return "hit", update.key, update.ttl_ms, update.amount, update.limit
+            name = "slide" if isinstance(update, kv_updates.SlidingHit) else "hit"
+            return name, update.key, update.ttl_ms, update.amount, update.limit
         if isinstance(update, kv_updates.Use):
             return "use", update.key
         return "incr", update.key, update.amount, update.ttl_ms, update.creates, update.maximum

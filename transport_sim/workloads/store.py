@@ -23,7 +23,7 @@ from quorate.raft.machines import (
     kv_transactions,
 )
 from quorate.raft.machines.kv import KeyValue, Result
-from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, Use
+from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, SlidingHit, Use
 from quorate.raft.machines.session_commands import STORE_LEVEL
 from quorate.raft.machines.side_store import FIRST_QUOTA_BYTES
 from quorate.raft.machines.snapshot_reader import Reader
@@ -132,6 +132,7 @@ _ENCODERS: dict[str, Callable[..., bytes]] = {
     "incr": lambda *fields: Increment(*fields).encode(),
     "set-ttl": lambda *fields: SetTtl(*fields).encode(),
     "hit": lambda *fields: Hit(*fields).encode(),
+    "slide": lambda *fields: SlidingHit(*fields).encode(),
     "use": lambda key: Use(key).encode(),
     "get-used": lambda key: kv_commands.GET_USED + key,
     "set-budget": kv_quota.set_budget,

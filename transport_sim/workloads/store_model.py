@@ -7,7 +7,7 @@ States are immutable: a command returns a new state. Commands and queries are tu
     ("grant", ttl_ms)  ("keep-alive", lease)  ("revoke", lease)
     ("delete-range", start, end, limit)  ("set-quota", quota, is_default)
     ("incr", key, amount, ttl_ms, creates, maximum)  ("set-ttl", key, ttl_ms)  ("set-budget", budget)
-    ("hit", key, period_ms, amount, limit)  ("use", key)  ("malformed", data)
+    ("hit" or "slide", key, period_ms, amount, limit)  ("use", key)  ("malformed", data)
     ("get-used", key)  ("usage",)  ("full-usage",)  ("leases", first, last, first_key)
     ("range", start, end, limit)  ("changes", key, is_prefix, revision[, flags])
 
@@ -142,7 +142,7 @@ class State:
             return self, ("invalid", None)
         if not is_level_7 and command[0] in ("incr", "set-ttl", "set-budget", *queue_model.COMMANDS):
             command = ("malformed", b"")
-        if not self.clock and command[0] in ("hit", "use"):
+        if not self.clock and command[0] in ("hit", "slide", "use"):
             command = ("malformed", b"")
         if command[0] in queue_model.COMMANDS:
             queue = queue_model.Queue(self, command[1], now_ms)
@@ -160,8 +160,8 @@ class State:
             return self._evict(), ("invalid", None)
         changes = state.changes[len(self.changes) :]
         tried = state
-        if command[0] == "hit" and not command[3] and command[1] not in self.items:  # it asks whether a limit would fit
-            tried = state._put(command[1], bytes(1024))
+        if command[0] in ("hit", "slide") and not command[3] and command[1] not in self.items:
+            tried = state._put(command[1], bytes(1024))  # it asks whether a limit would fit
         if cache_model.exceeds_space(self, tried, (key for _, key, _ in tried.changes[len(self.changes) :])):
             refused = replace(self, tallies=cache_model.tallied(self, cache_model.LIMITS, 0, 1))
             return refused._evict(), ("invalid", None)
@@ -244,6 +244,8 @@ class State:
             case ("hit", key, period_ms, amount, limit):
                 window, result = cache_model.hit(self, now_ms, key, period_ms, amount, limit)
                 return self if window is None else self.put_with_ttl(key, window, period_ms, now_ms), ("done", result)
+            case ("slide", *arguments):
+                return self._slide(now_ms, *arguments)
             case ("use", key):
                 return self._use(key) if cache_model.wants_use(self, key) else self, ("done", None)
             case ("put", key, value):
@@ -276,6 +278,15 @@ class State:
             case ("revoke", lease):
                 return self._end(lease), ("done", lease in self.leases)
         raise ValueError(f"{command!r} is not a command of the key-value store")
+
+    def _slide(self, now_ms: int, key: bytes, period_ms: int, amount: int, limit: int) -> tuple[State, Answer]:
+        window, result = cache_model.slide(self, now_ms, key, period_ms, amount, limit)
+        if window is None:
+            return self, ("done", result)
+        value, ttl_ms = window
+        if ttl_ms is None:
+            return self._put(key, value, self.items[key].lease), ("done", result)
+        return self.put_with_ttl(key, value, ttl_ms, now_ms), ("done", result)
 
     def _increment(
         self, now_ms: int, key: bytes, amount: int, ttl_ms: int, creates: bool, maximum: int | None
@@ -594,7 +605,7 @@ def _named_in(command: Command) -> tuple[list[bytes], list[int]]:
             return [each[1] for each in (*conditions, *then, *otherwise)], leases
         case ("keep-alive" | "revoke", lease):
             return [], [lease]
-        case ("put" | "get" | "delete" | "cas" | "incr" | "set-ttl" | "hit" | "use", key, *_):
+        case ("put" | "get" | "delete" | "cas" | "incr" | "set-ttl" | "hit" | "slide" | "use", key, *_):
             return [key], []
     return [], []
 

@@ -76,13 +76,8 @@ class StoreRequests:
             return ("use", key) if key in self._oracle.states[-1].items else ("put", key, self._value(rng))
         if rng.happens(0.5 if self._windows else 0.1):
             key = rng.pick((*self._windows * 3, key))
-            return (
-                "hit",
-                key,
-                rng.pick((100, 300, 300, 1000)),
-                rng.pick((0, 1, 1, 1, 2, 2**47)),
-                rng.pick((3, 9, 2**48 - 1)),
-            )
+            name, period_ms = rng.pick((("hit", 100), ("hit", 300), ("slide", 300), ("hit", 1000)))
+            return name, key, period_ms, rng.pick((0, 1, 1, 1, 2, 2**47)), rng.pick((3, 9, 2**48 - 1))
         ttl_ms = rng.pick((0, 0, *TTLS_MS))
         if rng.happens(0.3):
             return "set-ttl", key, ttl_ms

@@ -9,7 +9,7 @@ from quorate.actors.errors import CommandRefused, NotANumber
 from quorate.raft.errors import QuorateError
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import CONFLICT, Result
-from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, Use
+from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, SlidingHit, Use
 
 from .protocols import Store
 from .results import in_doubt_without_result, ttl_in_ms
@@ -44,6 +44,19 @@ async def hit(
     """
     is_admitted, cost, age_ms = (await _apply(calls, Hit(key, ttl_in_ms(period), amount, limit), timeout)).value
     return is_admitted, cost, age_ms / 1000
+
+
+async def sliding_hit(
+    calls: Store, key: bytes, period: float, amount: int, limit: int, timeout: float
+) -> tuple[bool, int, int, float]:
+    """Add to a sliding window; return whether that fitted, the last two periods' costs, and what is left of the last.
+
+    Raises:
+        CommandRefused: the cluster is below feature level 8.
+    """
+    result = await _apply(calls, SlidingHit(key, ttl_in_ms(period), amount, limit), timeout)
+    is_admitted, previous_cost, current_cost, left_ms = result.value
+    return is_admitted, previous_cost, current_cost, left_ms / 1000
 
 
 async def read_session(calls: Store, key: bytes, timeout: float) -> bytes | None:
