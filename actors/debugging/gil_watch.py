@@ -16,6 +16,7 @@ from quorate.actors.runtime.native_threads import original
 from quorate.system import clocks
 from quorate.system.usage import cpu_clock
 
+MIN_LATE_S = 0.001  # a wake-up can take longer than a short switch interval, even if the GIL is free
 HELD_S = 0.5  # a single wait this long is reported
 BUSY_S = 10.0  # threads that compete for the GIL this long are reported
 HELD_REPORT_INTERVAL_S = 10.0
@@ -42,7 +43,7 @@ class GilWatch:
         host_cpu_s, interval_s = self._host_cpu(), now_s - self._looked_s
         # A host that used next to no CPU time is innocent: the whole process was waiting.
         has_computed = host_cpu_s - self._host_cpu_s >= min(interval_s / 10, HELD_S)
-        is_starved = late_s >= sys.getswitchinterval() / 2 and has_computed
+        is_starved = late_s >= max(sys.getswitchinterval() / 2, MIN_LATE_S) and has_computed
         self._looked_s, self._host_cpu_s = now_s, host_cpu_s
         self.busy_s = min(BUSY_S, max(0.0, self.busy_s + (interval_s if is_starved else -interval_s)))
         if is_starved and late_s > HELD_S:

@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from quorate.typed.machine import Machine
 
 START_TIMEOUT_S = 15.0  # for the host's name to resolve; gunicorn kills a worker that takes 30 s to boot
+# A cache write needs the GIL about ten times, at the owners of all hosts, while their requests compute. The figures
+# behind this choice are in docs/benchmark.md.
+OWNER_SWITCH_INTERVAL_US = 100
 
 _NOT_DECLARED = (
     "its server has not started the project's tasks and schedules; a custom worker class of gunicorn must call "
@@ -49,6 +52,7 @@ class ProjectMember(Member[Any]):
         self._lifecycle.before_first_use = self._before_first_use
         if current() is Role.SERVER:
             self._lifecycle.why_no_work = _NOT_DECLARED
+            self._lifecycle.owner_switch_interval_us = OWNER_SWITCH_INTERVAL_US
 
     def start(self) -> None:
         """Start a server's member. In other processes, this only checks the settings."""

@@ -61,6 +61,7 @@ EXIT_FLUSH_S = 0.5  # the part of that which is kept for syncing and releasing t
 NOTICE_S = 5.0  # how long a signal that is held back waits for a background thread that is blocked
 ATTACH_POLL_S = 0.005
 MAX_WORK_TIMEOUTS = 5  # how many times `start_timeout` a start may spend on a large state, on top of that timeout
+PYTHON_SWITCH_INTERVAL_US = 5000
 RECYCLING_SERVERS = ("gunicorn", "uvicorn", "uwsgi")
 
 # Keeps alive the objects that a forked child has inherited. If they were garbage collected, their cleanup would run on
@@ -181,6 +182,8 @@ class Lifecycle:
         before_first_use: called before a use starts the member. It may replace `settings`, or raise.
         workforce: returns the workers of the member's queues, if it has any.
         why_no_work: why this process does not run its jobs and workers, and so is not ready; or "".
+        owner_switch_interval_us: the switch interval from when this process runs the member, unless the program has
+            chosen one; or 0.
     """
 
     def __init__(
@@ -199,6 +202,7 @@ class Lifecycle:
         self.before_first_use: Callable[[], None] | None = None
         self.workforce: Callable[[], Workforce | None] = lambda: None
         self.why_no_work = ""
+        self.owner_switch_interval_us = 0
         self._departure: Departure | None = None  # since the process was last told to stop
         self._recycling: Recycling | None = None  # in a process that may be a web worker
         self._relief: Relief | None = None
@@ -415,6 +419,8 @@ class Lifecycle:
                 is_preferred=is_child_of_reloader(),
             )
             process.moved.add(partial(_expect_guests, process))
+            if self.owner_switch_interval_us and not settings.switch_interval_us:
+                process.moved.add(partial(_shorten_switch_interval, process, self.owner_switch_interval_us))
             process.attachment.served_queues = self._served_queues
             self._changes.open(process)
             if not is_implicit:  # otherwise an error becomes the member's failure
@@ -685,6 +691,12 @@ def _states(process: Process) -> list[object]:
 def _is_working(process: Process) -> bool:
     owner = process.owner
     return process.attachment.node.is_working if owner is None else owner.runtime.node.is_working
+
+
+def _shorten_switch_interval(process: Process, interval_us: int) -> None:
+    """The owner's GIL delays the calls of all processes. Another's delays only its own, so it keeps its interval."""
+    if process.owner is not None and round(1e6 * sys.getswitchinterval()) == PYTHON_SWITCH_INTERVAL_US:
+        sys.setswitchinterval(interval_us / 1e6)
 
 
 def _expect_guests(process: Process) -> None:

@@ -221,6 +221,17 @@ def test_busy_threads_are_reported_once_with_their_stacks(monkeypatch, logged, l
     assert all("switch_interval_us=500" in line for line in logged if "GIL" in line)
 
 
+@pytest.mark.parametrize(("late_s", "is_busy"), [(0.0003, False), (0.003, True)])
+def test_short_switch_interval_does_not_make_every_wake_up_late(monkeypatch, late_s, is_busy):
+    watch = background.call(gil_watch.GilWatch)
+    monkeypatch.setattr(sys, "getswitchinterval", lambda: 0.0001)
+    monkeypatch.setattr(watch, "_host_cpu", lambda: watch._host_cpu_s + 1)
+
+    watch.look(time.monotonic() + 1, late_s)
+
+    assert (watch.busy_s > 0) == is_busy
+
+
 @pytest.mark.parametrize(("setting_us", "interval_s"), [(None, 0.004), (500, 0.0005)])
 def test_switch_interval_changes_only_on_request(tmp_path, request, setting_us, interval_s):
     request.addfinalizer(partial(sys.setswitchinterval, sys.getswitchinterval()))
