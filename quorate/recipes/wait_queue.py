@@ -28,7 +28,7 @@ from quorate.client.store.calls import AsyncKeyValueCalls
 from quorate.client.store.held_keys import is_unchanged
 from quorate.client.store.lease_keepalive import LeaseKeepalive, now_s
 from quorate.client.store.results import in_doubt_without_result
-from quorate.client.store.types import Item
+from quorate.client.store.types import Item, Page
 from quorate.raft.errors import OutcomeUnknown, Overloaded, TooManyReads
 
 from .callers import Callers
@@ -38,7 +38,7 @@ from .timeouts import deadlines
 
 TTL_S = 10.0  # the default time to live of a lease
 STEM = b"00"  # every entry's name begins so: lease ids stay below 2**56, since a restore's floor is below 2**52
-NEAR = 16  # number of preceding lease ids that `_read_nearby` covers
+NEAR = 16  # the entries of a short queue, and the preceding lease ids that `_read_nearby` covers
 NEWCOMER_S = 5.0  # a client that has waited longer stays in the queue even if no member accepts its watch
 FALLBACK_POLL_S = 1.0  # the polling interval of a client whose watch was refused
 
@@ -101,6 +101,7 @@ class WaitQueue(StoredQueue):
         self._token = 0
         self._callers = Callers(self.name, calls.loop)
         self._begun_s = 0.0  # when this client began waiting
+        self._may_be_short = True  # until this wait finds more than `NEAR` entries
 
     @property
     def is_held(self) -> bool:
@@ -145,6 +146,7 @@ class WaitQueue(StoredQueue):
         if not await self._callers.enter(caller, waiting):
             return False
         self._begun_s = now_s()
+        self._may_be_short = True
         has_warned = False
         try:
             while self._hold is None:
@@ -234,11 +236,8 @@ class WaitQueue(StoredQueue):
             is_new = seen is None or seen.places.get(self.key) != self._token
             is_whole = True
             if seen is None or is_new:
-                seen = await self._read_nearby(requests) if self._permits == 1 else None
-                is_whole = seen is None
-            if seen is None:
-                seen = await self._read_all(requests)
-                if seen.places.get(self.key) != self._token:
+                seen, is_whole = await self._look(requests)
+                if is_whole and seen.places.get(self.key) != self._token:
                     raise PlaceLost(self.name)
             ahead = seen.ahead_of(self._token)
             if len(ahead) < self._permits:
@@ -266,6 +265,18 @@ class WaitQueue(StoredQueue):
                 seen = seen.without(gone) if is_whole and len(ahead) - len(gone) < self._permits else None
         return False
 
+    async def _look(self, deadline: Deadline | None) -> tuple[Seen, bool]:
+        """Read as little of the queue as this client needs, and return whether that is all of it."""
+        if self._permits == 1:
+            if self._may_be_short:
+                page = await self._calls.prefix(self.prefix + STEM, limit=NEAR, timeout=seconds_of(deadline))
+                if page.next_key is None:
+                    return self._seen_in(page), True
+                self._may_be_short = False
+            if nearby := await self._read_nearby(deadline):
+                return nearby, False
+        return await self._read_all(deadline), True
+
     async def _read_nearby(self, deadline: Deadline | None) -> Seen | None:
         """Read only the entries just before this one; None if there are none.
 
@@ -273,8 +284,11 @@ class WaitQueue(StoredQueue):
         """
         first = place_of(self.prefix, max(0, self.keepalive.lease.id - NEAR))
         page = await self._calls.range(first, self.key, timeout=seconds_of(deadline))
-        seen = Seen({item.key: item.revision for item in page.items if is_place(self.prefix, item)}, page.revision)
+        seen = self._seen_in(page)
         return seen if seen.ahead_of(self._token) else None
+
+    def _seen_in(self, page: Page) -> Seen:
+        return Seen({item.key: item.revision for item in page.items if is_place(self.prefix, item)}, page.revision)
 
     async def _read_all(self, deadline: Deadline | None) -> Seen:
         items, revision = await self.read(partial(seconds_of, deadline))

@@ -90,6 +90,15 @@ def test_lock_is_granted_in_order_with_increasing_tokens(cluster):
     assert places(cluster, "l") == []
 
 
+def test_free_lock_takes_one_read(cluster, monkeypatch, unwatched):
+    reads = []
+    read = AsyncKeyValueCalls._query
+    monkeypatch.setattr(AsyncKeyValueCalls, "_query", lambda *a, **s: reads.append(a) or read(*a, **s))
+
+    with Lock(cluster, "l"):
+        assert len(reads) == 1
+
+
 def test_release_wakes_only_the_next_waiter(cluster, monkeypatch, unwatched):
     monkeypatch.setattr(FrontWaiter, "of", lambda calls, prefix: FrontWaiter(calls.loop))  # as if of many clients
     locks = [Lock(cluster, "l") for _ in range(4)]
@@ -105,7 +114,7 @@ def test_release_wakes_only_the_next_waiter(cluster, monkeypatch, unwatched):
     locks[0].release()
     assert waiting[0].get(timeout=T)
     gevent.sleep(0.1)
-    assert len(reads) == 2, "one of the places nearby, one of the queue"
+    assert len(reads) == 1, "the new holder checks that its own entry is still there"
     for lock, wait in zip(locks[1:], waiting, strict=True):
         assert wait.get(timeout=T)
         lock.release()
@@ -119,13 +128,12 @@ def test_last_waiter_reads_only_nearby_queue_entries(cluster, monkeypatch):
     read_all = wait_queue.items_under
     monkeypatch.setattr(wait_queue, "items_under", lambda *a: whole.append(a) or read_all(*a))
     locks[0].acquire()
-    assert len(whole) == 1
     waiting = []
     for number, lock in enumerate(locks[1:], 2):
         waiting.append(begin(lock.acquire))
         in_line(cluster, "l", number)
     gevent.sleep(0.1)
-    assert len(whole) == 1
+    assert whole == []
     waiting.pop(1).kill()  # the one behind it looks further ahead, and waits for its turn
     del locks[2]
     for lock, wait in zip(locks, waiting, strict=False):
