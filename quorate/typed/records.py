@@ -21,11 +21,12 @@ from .encoding import Encoding, Misfit, Unacceptable
 from .kinds import Composite, Kind, at_path, column_at, each
 from .packing import pack_state
 from .runs import Column
-from .tables import ABSENT, UNSET, Table, Written
+from .tables import ABSENT, UNSET, Table, Written, are_all
 from .transactions.barriers import getter
 from .transactions.classes import class_of
 
 MAX_SEEN = 256  # cached combinations of valid field types
+MIN_BULK = 24  # fewer records are faster one by one
 
 _new = object.__new__
 _set = object.__setattr__  # works for frozen classes, too
@@ -259,6 +260,30 @@ class Record(Named):
             return each(self.take, values, encoding)
         return list(map(layout.values, values))
 
+    def write_all(self, taken: list[Any], encoding: Encoding) -> list[Any]:
+        if len(taken) >= MIN_BULK and self._is_flat() and are_all(tuple, taken) and not self._may_omit(encoding):
+            layout = self._sorted if encoding.version else self._declared
+            with suppress(Exception):  # the first wrong record decides the error
+                columns = zip(layout.fields, zip(*taken, strict=True), strict=True)
+                rows = zip(*[field.kind.write_column(column, encoding) for field, column in columns], strict=True)
+                return list(map(dict, map(zip, repeat(layout.names), rows)))
+        return each(self.write, taken, encoding)
+
+    def read_all(self, plain: list[Any], encoding: Encoding) -> list[Any]:
+        if len(plain) >= MIN_BULK and self._is_flat() and encoding.on_record is None:
+            table = tables.of_records(plain)
+            if table is not None and table.unset is None and table.columns.keys() == self._by_name.keys():
+                with suppress(Exception):  # the first wrong record decides the error
+                    return self.read_table(table, encoding)
+        return each(self.read, plain, encoding)
+
+    def _is_flat(self) -> bool:
+        """Whether the class has exactly the stored fields, and they hold no records or collections."""
+        return bool(self.fields) and not (self.carried or self.pending) and all(map(_is_scalar, self.inner))
+
+    def _may_omit(self, encoding: Encoding) -> bool:
+        return bool(self._versioned_fields and not encoding.is_complete) or encoding.is_lean
+
     def take_column(self, values: Sequence[Any], encoding: Encoding) -> Column:
         if self._can_take_together(values, encoding):
             return self._take_fields(values, encoding)
@@ -332,7 +357,7 @@ class Record(Named):
                 written[name] = kind.write(written[name], encoding)
             except Misfit as misfit:
                 raise misfit.within(f".{name}") from None
-        if (self._versioned_fields and not encoding.is_complete) or encoding.is_lean:
+        if self._may_omit(encoding):
             for name, default in self._defaults(encoding):
                 if written[name] == default:
                     del written[name]
@@ -396,6 +421,11 @@ class Record(Named):
                 self._keep(value, plain, encoding)
 
 
+def _is_scalar(kind: Kind) -> bool:
+    """A kind with `pending` alternatives is not, because only its `read` rejects those, and `read_column` does not."""
+    return not (isinstance(kind, Composite) or kind.pending) and all(map(_is_scalar, kind.inner))
+
+
 def _has_accessors(cls: type, names: list[str]) -> bool:
     attributes = [getattr_static(cls, name, None) for name in names]
     if not (is_dataclass(cls) and cls.__dictoffset__) or any(map(ismemberdescriptor, attributes)):
@@ -431,6 +461,9 @@ class Models(Record):
 
     def take_all(self, values: Collection[Any], encoding: Encoding) -> list[Any]:
         return each(self.take, values, encoding)
+
+    def write_all(self, taken: list[Any], encoding: Encoding) -> list[Any]:
+        return each(self.write, taken, encoding)
 
     def check_attributes(self, values: Collection[Any]) -> None:
         """Reject instances with attributes other than their fields."""

@@ -1,17 +1,24 @@
 """The shortcuts for large arguments accept and reject exactly what the value-by-value code does."""
 
 import random
+import sys
+from dataclasses import make_dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
+from http import HTTPStatus
+from typing import Literal, NamedTuple
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import pytest
+from pydantic import create_model
 
 from quorate.typed.annotations import Kinds
-from quorate.typed.encoding import REQUEST_1, REQUEST_2, VALUE_2, Unacceptable
+from quorate.typed.encoding import REQUEST_1, REQUEST_2, VALUE_2, Misfit, Unacceptable
 from quorate.typed.kinds import each
 from quorate.typed.packing import pack, unpack_request
+from quorate.typed.records import MIN_BULK
 
 OFFSETS = ("", "Z", "+00:00", "-00:00", "-02:30", "+01:75", "+24:00", "+01:00:30", "\n")
 TIMES = [f"{at}{offset}" for at in ("09:30:00", "24:00:00", "09:30:00.000000", "09:30:00.250000") for offset in OFFSETS]
@@ -40,6 +47,67 @@ def test_reading_in_bulk_equals_reading_each_value(cls, encoding):
     good = next(plain for plain in PLAIN if type(outcome(kind.read, plain, encoding)) is str)
     for values in [[], *[[plain] for plain in PLAIN], *[[good, plain] for plain in PLAIN]]:
         assert outcome(kind.read_all, values, encoding) == outcome(each, kind.read, values, encoding)
+
+
+COLOR = Enum("Color", "RED BLUE")
+FIELDS = {"id": int, "at": datetime, "color": COLOR, "price": Decimal | None}
+GOOD = {"id": 1, "at": datetime(2030, 1, 31), "color": COLOR.RED, "price": None}
+RECORDS = [
+    make_dataclass("Order", FIELDS.items()),
+    make_dataclass("FrozenOrder", FIELDS.items(), frozen=True, slots=True),
+    NamedTuple("OrderTuple", FIELDS.items()),
+    create_model("OrderModel", **FIELDS),
+]
+
+
+@pytest.mark.parametrize("encoding", [REQUEST_1, REQUEST_2, VALUE_2])
+@pytest.mark.parametrize("cls", RECORDS)
+def test_reading_records_in_bulk_equals_reading_each(cls, encoding):
+    kind = Kinds().of(cls)
+    good = kind.encode(cls(**GOOD), encoding)
+    others = [good, [], good | {"other": 1}, dict(reversed(good.items())), {"id": 1}]
+    others += [good | {name: plain} for name in FIELDS for plain in PLAIN]
+    for other in others:
+        # Of two wrong records, the first must be reported, although the second has the earlier field.
+        for values in ([other] * MIN_BULK, [good] * MIN_BULK + [other, good | {"id": "wrong"}]):
+            assert outcome(kind.read_all, values, encoding) == outcome(each, kind.read, values, encoding)
+
+
+@pytest.mark.parametrize("encoding", [REQUEST_1, REQUEST_2, VALUE_2])
+@pytest.mark.parametrize("cls", RECORDS)
+def test_writing_records_in_bulk_equals_writing_each(cls, encoding):
+    kind = Kinds().of(cls)
+    build = getattr(cls, "model_construct", cls)
+    zoned = datetime(2030, 1, 31, tzinfo=ZoneInfo("Europe/Berlin"))
+    for name in FIELDS:
+        for value in (*GOOD.values(), zoned, zoned.replace(fold=1), True, HTTPStatus.OK, Decimal("1.50"), "text"):
+            other = build(**GOOD | {name: value})
+            for values in ([other] * MIN_BULK, [build(**GOOD)] * MIN_BULK + [other, build(**GOOD | {"id": "wrong"})]):
+                taken = kind.take_all(values, encoding)
+                assert outcome(kind.write_all, taken, encoding) == outcome(each, kind.write, taken, encoding)
+
+
+def test_bulk_rejects_a_literal_that_is_not_in_force():
+    kind = Kinds().of(make_dataclass("Ticket", [("state", Literal["open", "paused"])]))
+    kind.inner[0].restrict([repr("paused")])
+
+    with pytest.raises(Misfit):
+        kind.read_all([{"state": "paused"}] * MIN_BULK, REQUEST_2)
+
+
+def test_flat_records_cost_no_python_call_each():
+    cls = make_dataclass("Line", [("item", str), ("count", int)])
+    kind = Kinds().of(list[cls])
+    lines = [cls(f"item {number}", number) for number in range(1000)]
+    events = []
+    sys.setprofile(lambda frame, event, argument: events.append(event))
+    try:
+        copy = kind.copy(lines)
+    finally:
+        sys.setprofile(None)
+
+    assert copy == lines
+    assert events.count("call") < 200
 
 
 def test_the_limit_on_values_is_exact():
