@@ -48,6 +48,9 @@ STOP_LEVEL = 8
 TIME_LEVEL = 8
 """The first level at which the log tells the store the time of day."""
 
+READ_LEASE_LEVEL = 8
+"""The first level at which every leader holds the replies to cache writes, so that hosts may take read leases."""
+
 HIGHEST_LEVEL = 10_000
 
 

@@ -31,6 +31,7 @@ CRASH = "crash.json"
 JOINING = "joining"  # how far a member has got with adding itself to a cluster
 SOCKET = "socket"  # at which other processes attach to an embedded member
 PROCESSES = "processes"  # the folder in which they are listed
+MARKS = "marks"  # in that folder; see `marks.py`
 ORIGIN = "origin"  # since when a member has known its cluster
 CHARTER = "charter"  # which cluster a replica has met, or has agreed to start
 REPLACED = "replaced-"  # begins the name of a folder with a member's previous data; see `renewal.py`
@@ -43,7 +44,7 @@ _CHARTER_FILES = (CHARTER, CHARTER + ".new")
 _OF_FILE_SYSTEMS = "lost+found"  # exists on a fresh volume
 _FIRST_BYTES = b"QUORATE"  # the prefix of every member file, unless it is empty or all zeros
 _OF_RENEWALS = re.compile(rf"{RENEWAL}|{REPLACED}[0-9a-f]{{16}}(-\d+)?")
-_OF_PROCESSES = re.compile(r"owner|address|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
+_OF_PROCESSES = re.compile(r"owner|address|marks|\d+\.[a-z]+\.\d+(\.[0-9a-f]+){3,}")
 
 
 class DirectoryInTheWay(StorageError):

@@ -39,6 +39,7 @@ from .state_lock import StateLock
 if TYPE_CHECKING:
     from quorate.actors.metrics.node import NodeMetrics
     from quorate.actors.tracing.member import MemberTracing
+    from quorate.raft.members.lease_holder import LeaseHolder
 
 
 class NodeParts(NamedTuple):
@@ -163,6 +164,7 @@ class NodeActor(GeventActor, NodeView):
             self.state_lock,
             runner.slicer(),
             wall=clock if hasattr(clock, "wall_ms") else wall,  # see `ClusterClock`
+            store=self._stack.store,
             typed_actor=typed_actor,
         )
         self._timekeeper = self._raft.timekeeper
@@ -212,6 +214,21 @@ class NodeActor(GeventActor, NodeView):
 
     def withdraw_snapshot_request(self, reply: Callable[[Exception | None, Any], None]) -> None:
         self._raft.shared.withdraw(reply)
+
+    def hold_read_lease(self) -> LeaseHolder:
+        """Return the part with which this member takes read leases (contract L6). Call this once."""
+        self._raft.begin_marking()
+        return self._raft.holder
+
+    def want_read_lease(self) -> None:
+        """Keep a read lease for a while, if the holder has marks."""
+        if self._raft.holder.want(self._clock.now_ms()):
+            self._tick()
+
+    def set_leaving(self, is_leaving: bool) -> None:
+        """Say whether the member is about to stop, so that no write should come to wait for its read lease."""
+        self._raft.holder.set_leaving(is_leaving)
+        self._tick()
 
     def require_disks(self, count: int) -> None:
         """Answer no command before this many voters have it, and refuse commands while fewer are present (M24)."""

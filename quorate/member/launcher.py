@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorate.actors.log import logger
 from quorate.actors.machine import with_sessions
@@ -28,6 +28,9 @@ from quorate.transport_zmq.sockets.address import Address, is_board, resolve
 from .errors import in_use
 from .settings import in_python_terms
 from .sharing.protocol import Edition
+
+if TYPE_CHECKING:
+    from quorate.actors.storage.marks import Marks
 
 _UNSHARED = "a daemon or a command, which cannot share it; stop that process, or choose another directory"
 
@@ -93,6 +96,9 @@ class RealLauncher:
         if sessions.typed is not None:
             sessions.typed.name_release(self._settings.release or "")
         return machine, sessions
+
+    def marks(self) -> Marks | None:
+        return self._ports.directory.marks()
 
     def launch(self, on_down: Callable[[], object], may_accept_changes: bool, is_takeover: bool) -> MemberRuntime:
         settings = self._settings if may_accept_changes else replace(self._settings, accept_changes=())

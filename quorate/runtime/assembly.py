@@ -188,6 +188,8 @@ def _build(
     supervisor = Supervisor(settings.name, partial(_load_node, settings, ports, site, events, resources))
     node = supervisor.start()
     resources.callback(supervisor.crash_if_running)
+    if marks := ports.directory.marks():
+        marks.epoch = 0  # the last run's read lease must end before this run acknowledges an entry (contract L6)
     events.subscribe(supervisor.observe)
     if settings.is_stand_in:
         from .stand_in import check_node

@@ -94,6 +94,7 @@ class MemberRuntime:
     async def hand_over(self) -> None:
         """Pass on all that the cluster would miss if this member were killed, but keep serving. See `resume`."""
         await self._await_workers()
+        self.node.set_leaving(True)
         await self.membership.hand_over()
         await hand_over(self.loop, self.supervisor, Deadline(self.settings.stop_timeout_ms / 1000))
         await self.membership.origin.flush()
@@ -102,6 +103,7 @@ class MemberRuntime:
         """Take full part again, after preparing for a stop that has not come."""
         self.keeps_seat = False
         self.membership.resume()
+        self.node.set_leaving(False)
         self.node.keep_saved(False)
         self.node.cancel_stop()
 
@@ -127,6 +129,7 @@ class MemberRuntime:
             self.keeps_seat = await self._await_workers()
         self.state.ending = "it is shutting down"
         self.history.note(ENDING)
+        self.node.set_leaving(True)
         if not self.keeps_seat:
             await self.membership.hand_over()
         deadline = Deadline(timeout_s)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from quorate.actors.address_book import Entry
+from quorate.actors.storage.marks import SIZE_BYTES, Marks
 from quorate.raft.machines.session_table import SessionLimits
 
 from .ports import RenewalFailed, Source
@@ -60,6 +61,7 @@ class MemoryFiles:
     def __init__(self) -> None:
         self.files: dict[str, str] = {}
         self._addresses: dict[str, Entry] = {}
+        self._marks: Marks | None = None
 
     async def receive_backup(self, offset: int, chunk: bytes) -> None:
         raise OSError("this member has no directory")
@@ -73,6 +75,14 @@ class MemoryFiles:
 
     def notes(self) -> MemoryNotes:
         return MemoryNotes()
+
+    def marks(self) -> Marks | None:
+        return self._marks
+
+    def new_marks(self) -> Marks:
+        self._marks = self._marks or Marks()
+        self._marks.slots.cast("B")[:] = bytes(SIZE_BYTES)
+        return self._marks
 
     def file(self, name: str) -> MemoryFile:
         return MemoryFile(self.files, name)

@@ -38,6 +38,7 @@ from .this_host import Lookup, SystemResolver
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.registry import Histogram
+    from quorate.actors.storage.marks import Marks
     from quorate.actors.tracing.member import MemberTracing
 
     from .bucket.port import Bucket
@@ -115,6 +116,12 @@ class Directory(Protocol):
 
     def notes(self) -> OpenNotes:
         """Return the file in which a typed machine's results are noted."""
+
+    def marks(self) -> Marks | None:
+        """Return the memory that the member shares with the readers of its host, if there is any (contract L6)."""
+
+    def new_marks(self) -> Marks:
+        """Return that memory, blank; or raise `OSError`."""
 
     def file(self, name: str) -> SmallFile: ...
 

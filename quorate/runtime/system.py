@@ -46,6 +46,7 @@ from .settings import Settings
 
 if TYPE_CHECKING:
     from quorate.actors.metrics.registry import Histogram
+    from quorate.actors.storage.marks import Marks
     from quorate.actors.tracing.member import MemberTracing
     from quorate.transport_zmq.peers.boards import Boards
 
@@ -146,6 +147,16 @@ class DataDirectory:
 
     def notes(self) -> NotesFile:
         return NotesFile(self._path)
+
+    def marks(self) -> Marks | None:
+        from quorate.actors.storage import marks  # imports mmap
+
+        return marks.find(self._path)
+
+    def new_marks(self) -> Marks:
+        from quorate.actors.storage import marks
+
+        return marks.create(self._path)
 
     def file(self, name: str) -> DirectoryFile:
         return DirectoryFile(self._path, name)

@@ -2,11 +2,14 @@
 
 from ..changes import REMOVED
 from ..errors import NotLeader, OutcomeUnknown, ProposalRefused, ReadFailed, StateDiffers, TransferInProgress
+from ..machines.kv_cache import may_touch
 from ..machines.session_commands import COMPARE, WHOLE_STATE_KINDS
 from ..members.checksum_comparison import ChecksumComparison
 from ..members.leader_loss import FastFailover
+from ..members.lease_holder import LeaseHolder, MarkingStorage
 from ..members.machine_setup import MachineSetup
 from ..members.machine_versions import MachineVersions
+from ..members.read_leases import LeaseGrantor
 from ..members.schema_changes import SchemaChanges
 from ..members.state_comparison import StateComparison
 from ..members.state_transfer import StateChunkRequest, StateFetch, StateSource
@@ -43,13 +46,17 @@ class SharingActor(RaftActor):
 
     Attributes:
         min_disks: how many voters must have a command before it is answered, even if fewer are a majority (M24).
+        holder: takes read leases for this member's host (L6).
     """
 
-    __slots__ = ("_backlog", "_exposed", "_readable_term", "min_disks", "shared", "timekeeper")  # see `TypedActor`
+    # See `TypedActor`.
+    __slots__ = ("_backlog", "_exposed", "_grantor", "_readable_term", "holder", "min_disks", "shared", "timekeeper")
     starts_slowly = False  # see `backlog.py`
 
-    def __init__(self, lock, *args, timekeeper: Timekeeper, duties, **features) -> None:
+    def __init__(self, lock, *args, timekeeper: Timekeeper, store, duties, **features) -> None:
         super().__init__(*args, duties=duties + [timekeeper], **features)
+        self._grantor = LeaseGrantor(self.node, self._clock, store)
+        self.holder = LeaseHolder(self.node, self._grantor, timekeeper, store)
         self.timekeeper = timekeeper
         for kind in sorted(self._handlers, key=repr):
             self._handlers[kind] = timekeeper.wrap(self._handlers[kind])
@@ -120,6 +127,13 @@ class SharingActor(RaftActor):
                 proposal.settle(refusal, None, start, stop)
             start = stop
 
+    def _append(self, proposal, now: int) -> None:
+        RaftActor._append(self, self._grantor.guard(proposal) if may_touch(proposal.commands) else proposal, now)
+
+    def begin_marking(self) -> None:
+        """Pass each write to the `holder` from now on. Only a host that reads the cache pays for that."""
+        self._storage = MarkingStorage(self._storage, self.holder)
+
     def why_paused(self, now: int) -> str:
         """Return why this node leads and yet refuses commands, or ""."""
         leader = self.node.leading
@@ -179,9 +193,17 @@ class SharingActor(RaftActor):
         """End the batch. Held proposals are appended first if they may be, and refused if it ends the leadership."""
         if self._held and self._now is not None and self._may_release(self._now):
             self._release(self._now)
+        renew_ms = self.holder.advance(self._now) if self.holder.is_active and self._now is not None else None
         super().on_drained()
         while self._exposed and not self._is_exposed(self._exposed[0][0], len(self._exposed[0][1])):
             RaftActor._settle(self, *self._exposed.pop(0))
+        grantor = self._grantor
+        if grantor.leader is not self.node.leading:
+            grantor.follow_role()
+        if grantor.held and (reply_ms := grantor.send_replies(self.node.now)) is not None:
+            self._wake_by(reply_ms)
+        if renew_ms is not None:
+            self._wake_by(renew_ms)
         if self._held and self.node.leading is None:
             self._release(self.node.now)
         if not self.timekeeper.has_had_time:
@@ -213,6 +235,7 @@ class SharingActor(RaftActor):
         """Fail all pending requests when the node stops."""
         super().abandon(reason)
         self.shared.abandon(reason)
+        self._grantor.abandon(OutcomeUnknown(reason))
         held, self._held = self._held, []
         for proposal in held:
             proposal.settle(OutcomeUnknown(reason), None, 0, len(proposal.commands))
@@ -623,12 +646,14 @@ def server_actor(
     slicer=None,
     *,
     wall,
+    store=None,
     typed_actor: "type[TypedActor]" = TypedActor,
 ) -> SharingActor:
     """Return an actor that uses these ports (see `ports.py`).
 
     `is_late` is described in `RaftActor`. `lock` guards a state machine that other threads read; the restorer must
-    hold it too. `wall` is described in `Timekeeper`; if it `is_movable`, see `movable_time.py`.
+    hold it too. `wall` is described in `Timekeeper`; if it `is_movable`, see `movable_time.py`. `store` is the
+    key-value store in or beside the machine.
     """
     duties: "list[object]" = []
     sessions = machine.sessions if hasattr(machine, "wall") else None  # see `TypedActor`
@@ -663,6 +688,7 @@ def server_actor(
         snapshots=snapshots,
         duties=duties,
         timekeeper=new_timekeeper(node, machine, clock, wall),
+        store=store,
         failover=FastFailover(node),
         is_late=is_late,
     )

@@ -70,8 +70,6 @@ if TYPE_CHECKING:
 
 _OUTCOMES = (DONE, CONFLICT, INVALID, NO_LEASE, CROWDED, COMPACTED)
 _CODES = {outcome: bytes([code]) for code, outcome in enumerate(_OUTCOMES)}
-
-
 _DONE = Result(DONE)  # the result of every put
 _ENCODED_DONE = _CODES[DONE]
 
@@ -96,6 +94,7 @@ class KeyValue:
 
     _entry_level = 0  # the feature level of the current entry; unlike `_level`, `__init__` and `restore` leave it alone
     _work_queues: "Queues | None" = None  # until a queue is used
+    _on_evictable: "Callable[[Iterable[bytes]], None] | None" = None  # see `kv_cache.CacheView`
 
     def use_version(self, version: int) -> None:
         """Do nothing: the store has only one version."""
@@ -419,6 +418,8 @@ class KeyValue:
         self._end_overdue((), [number])
         if operation == KEEP_ALIVE:
             ttl_ms = leases.keep_alive(number, self._now_ms)
+            if self._on_evictable and ttl_ms and leases.by_id[number].kind == EXEMPT:
+                self._on_evictable(leases.by_id[number].keys)
             return Result(NO_LEASE, number) if ttl_ms is None else Result(DONE, (number, ttl_ms))
         keys = leases.end(number)
         for key in keys or ():
@@ -528,6 +529,8 @@ class KeyValue:
         if key >= QUEUE_ROOT:
             self._get_queues().follow(key, change)
         elif self._is_evictable(key):
+            if self._on_evictable:
+                self._on_evictable((key,))
             if self._evictable is not None:
                 self._evictable.follow(key, before)
             elif change >= 0:  # a key may also expire, and then a restored store may not know the level yet
@@ -557,6 +560,8 @@ class KeyValue:
     def _use(self, key: bytes) -> None:
         if self._wants_use(key):
             self._get_evictable().use(key)
+            if self._on_evictable:
+                self._on_evictable((key,))
 
     def _renew_lease_of(self, key: bytes) -> bool:
         """Renew a key's lease, and return whether it has one."""
@@ -685,7 +690,7 @@ class KeyValue:
         return len(self._values)
 
     def __getstate__(self) -> "dict[str, Any]":
-        return dict(self.__dict__, _views=[])  # a copy has no open snapshots
+        return dict(self.__dict__, _views=[], _on_evictable=None)  # a copy has no open snapshots, and no readers
 
     # Encoding
 

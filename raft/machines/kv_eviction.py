@@ -195,7 +195,15 @@ class EvictableKeys:
         group = self._groups.get(_group_of(key))
         if group is None or group.kind != _SESSIONS or not (self._knows_kinds and key.startswith(EVICTABLE_ROOT)):
             return False
-        return key not in self._uses or USES_PER_BUDGET * (self._used_bytes - self._uses[key]) > budget_bytes
+        return key not in self._uses or self._uses[key] < self.recent_use(budget_bytes)
+
+    def last_use(self, key: bytes) -> "int | None":
+        """Return the position of a session's last use among all uses, if it has had one."""
+        return self._uses.get(key)
+
+    def recent_use(self, budget_bytes: int) -> int:
+        """Return the position of the oldest use that need not be reported again."""
+        return self._used_bytes - budget_bytes // USES_PER_BUDGET
 
     def use(self, key: bytes) -> None:
         """Make a session that `wants_use` the last to be evicted."""

@@ -464,3 +464,21 @@ class QueueStore(Protocol):
     def _renew_lease_of(self, key: bytes) -> bool: ...
 
     def _is_level_8(self) -> bool: ...
+
+
+class Marks(Protocol):
+    """The memory that a member shares with the processes that read its cache; see `raft.members.lease_holder`.
+
+    Attributes:
+        everything: a mark for all keys.
+    """
+
+    epoch: int
+    everything: int
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether the member's next run would find these marks."""
+
+    def mark(self, key: bytes, index: int) -> None:
+        """Keep readers from a copy of this key that has not reached this index."""

@@ -101,7 +101,7 @@ def test_member_for_threads_does_not_load_asyncio(tmp_path):
         (
             "from quorate import Member",
             ("quorate.micro", "quorate.typed", "quorate.cli.", "quorate.member.guests"),
-            350,
+            353,
         ),
         (
             "from quorate.cli.main import cli; cli.main(['put', '--help'], standalone_mode=False)",

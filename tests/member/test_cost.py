@@ -25,7 +25,7 @@ from tests.support.daemons import CHECKOUT
 
 MAX_WRITE_CALLS = 850  # an undisturbed write has 805
 MAX_READ_CALLS = 610  # and a read 600
-MAX_FILES = 17  # from `put` to the node, including the loop's watchdog, and the guard around the wall clock
+MAX_FILES = 18  # from `put` to the node, with the loop's watchdog, the wall clock's guard and the check for cache keys
 MESSAGES = 4  # to each follower and back
 WATCHDOGS = ("loop_watch.py", "inbound.py")  # they run by the clock, which no request affects
 ATTEMPTS = 100

@@ -3,6 +3,7 @@ import pytest
 from quorate.raft.config import Config
 from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
@@ -28,6 +29,9 @@ def test_every_message_class_has_a_number_and_a_golden_frame_in_each_version():
         StateRequest,
         StateChunk,
         ClockNote,
+        LeaseRequest,
+        LeaseGrant,
+        LeaseRelease,
     )
     classes = {kind.__name__ for kind in (*MESSAGES, *of_servers)}
 

@@ -27,6 +27,7 @@ from quorate.raft.entries import Entry
 from quorate.raft.errors import MalformedConfiguration
 from quorate.raft.members.checksum_comparison import ChecksumReport
 from quorate.raft.members.machine_versions import MachineNote
+from quorate.raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
 from quorate.raft.members.releases import ReleaseNote
 from quorate.raft.members.schema_changes import SchemaNote
 from quorate.raft.members.state_comparison import DigestReport
@@ -89,7 +90,10 @@ KINDS: dict[int, type[Any]] = {
     23: ReleaseNote,  # since version 6
     24: StateRequest,  # since version 6
     25: StateChunk,  # since version 6
-    26: ClockNote,  # since feature level 8
+    26: ClockNote,  # since feature level 8, like the next three
+    27: LeaseRequest,
+    28: LeaseGrant,
+    29: LeaseRelease,
 }
 
 

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from quorate.actors.log import logger
 from quorate.actors.runtime import forks
-from quorate.actors.storage.ownership import PROCESSES
+from quorate.actors.storage.ownership import MARKS, PROCESSES
 from quorate.system import files, processes
 from quorate.system.paths import is_dir
 
@@ -125,6 +125,7 @@ class FileRoster:
             with suppress(OSError):
                 (self._folder / ADDRESS).unlink(missing_ok=True)
                 (self._folder / OWNER).unlink(missing_ok=True)
+                (self._folder / MARKS).unlink(missing_ok=True)
 
     def remove_if_empty(self) -> None:
         """Leave nothing behind. Call this without the lock: Windows may list a deleted file until it is closed."""

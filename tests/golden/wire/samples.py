@@ -3,6 +3,7 @@
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
 from raft.members.checksum_comparison import ChecksumReport
 from raft.members.machine_versions import MachineNote
+from raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
 from raft.members.releases import ReleaseNote
 from raft.members.schema_changes import SchemaNote
 from raft.members.state_comparison import DigestReport
@@ -76,6 +77,9 @@ MESSAGES = (
     StateRequest("n1", 8, 43, 1024),
     StateChunk("n1", 8, 43, 0xFEDCBA9876543210, 1024, b"\x00a chunk\xff", True),
     ClockNote("n1", 8, 900, 1_800_000_000_000),
+    LeaseRequest("n1", 8, 0x1234567, 5000),
+    LeaseGrant("n1", 8, 0x1234567, 5000, 250, 43, 900),
+    LeaseRelease("n1", 8, 0x1234567),
 )
 for _message in MESSAGES:
     _message.incarnation = INCARNATION
@@ -85,6 +89,6 @@ NEW_IN = {
     2: (NotMember,),
     4: (MachineNote, DigestReport),
     5: (SchemaNote, ChecksumReport),
-    6: (ReleaseNote, StateRequest, StateChunk, ClockNote),
+    6: (ReleaseNote, StateRequest, StateChunk, ClockNote, LeaseRequest, LeaseGrant, LeaseRelease),
 }
 """The classes that the older versions do not know."""
