@@ -18,8 +18,7 @@ from quorate.actors.runtime import background
 from quorate.actors.runtime.loop import run
 from quorate.actors.supervision.state_lock import READER_WAIT_S, StateLock
 from quorate.client.dispatch.background import BLOCKED, LATE_S
-from quorate.raft.driver.requests import LINEARIZABLE
-from quorate.raft.errors import QuorateError, ReadFailed, UsageError
+from quorate.raft.errors import ReadFailed, UsageError
 from quorate.raft.machines import kv_commands
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.session_commands import StoreBytes
@@ -28,6 +27,7 @@ if TYPE_CHECKING:
     from quorate.typed.machine import Machine
     from quorate.typed.requests import Declared
 
+    from .sharing.cache_copy import LocalCache
     from .sharing.process import Process
 
 
@@ -74,31 +74,22 @@ class LocalState:
             replica = OwnersState(process)
         return replica
 
-    def recent_store(self, max_staleness_s: float) -> Callable[[bytes], bytes | None] | None:
-        """Return a function that reads a key, or None if this process has no state that recent.
+    def cache(self) -> LocalCache:
+        """Return this process's copy of Django's cache. It waits for nothing, once the member has started here.
 
-        This does not wait, except in a test: that may have moved the clock, which only a request brings into the log.
+        Raises:
+            QuorateError: this process keeps no copy, or the member is not running.
         """
-        try:
-            process = self._running()
-            if process.settings.is_temporary:
-                _in_background(
-                    partial(process.core.read, StoreBytes(kv_commands.get(b"any")), consistency=LINEARIZABLE)
-                )
-            replica = process.replica()
-        except QuorateError:
-            return None
-        if replica is None:
-            if not process.settings.is_guest:  # a command that reads a few keys should not fetch the whole state
-                background.call_soon(process.attachment.ask_for_copy)
-            return None
-        staleness_s = process.staleness_s
-        if staleness_s is None or staleness_s > max_staleness_s:
-            return None
-        store = replica.store
-        if type(store) is KeyValue:  # a subclass may answer queries in its own way
-            return partial(replica.state_lock.read, KeyValue._live_value_of, store)
-        return lambda key: replica.state_lock.read(_stored_value, replica, kv_commands.get(key))
+        process = self._running()
+        if process.attachment.cache is not None:
+            return process.attachment.cache  # type: ignore[return-value]  # `cast` would slow a read measurably
+        # A command that reads a few keys should not fetch them all. A test may have moved the clock, which only a
+        # request brings into the log.
+        if process.settings.is_guest or process.settings.is_temporary:
+            raise ReadFailed("this process keeps no copy of the cache")
+        from .sharing.cache_copy import LocalCache  # only Django reads the cache
+
+        return LocalCache(process)  # its first read makes it the attachment's
 
 
 class OwnersState:

@@ -3,12 +3,13 @@
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from http import HTTPStatus
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
-from quorate import Member, MemberClosed, OutOfBounds, Unavailable
+from quorate import Member, MemberClosed, OutOfBounds, ReadFailed, Unavailable
 from quorate.actors.runtime import background
 from quorate.django.cache import Cache, backend
 from tests.member.members import create, running, runtime_of
@@ -175,7 +176,9 @@ def test_short_timeouts_replace_the_old_value(cache, timeout):
     until(lambda: "key" not in new_cache(LOCAL_READS=True), "does the key expire")
 
 
-def test_waiting_calls_block_neither_the_loop_nor_a_thread(cache):
+def test_waiting_calls_block_neither_the_loop_nor_a_thread(member):
+    cache = new_cache(LOCAL_READS=False)
+
     async def call_while_stalled():
         threads = started_threads()
         calls = [cache.aget("a"), cache.aget_many("ab"), cache.aset("b", 1), cache.aadd("c", 1), cache.aincr("a")]
@@ -196,12 +199,21 @@ def test_waiting_calls_block_neither_the_loop_nor_a_thread(cache):
         resumed.set()
 
 
+def is_local(cache, key):
+    with suppress(ReadFailed):
+        cache._read_here(key, None)
+        return True
+    return False
+
+
 def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp_path, monkeypatch):
     with running(create(tmp_path, 2)) as (member, other):
         monkeypatch.setattr(backend, "get_member", lambda: member)
         new_cache().set_many({"key": "value", SESSION: {"user": 1}})
         cache = new_cache(LOCAL_READS=True, CALL_TIMEOUT=0.1)
+        until(lambda: is_local(cache, "key"))
         other.close()
+        until(lambda: not is_local(new_cache(), "key"))
 
         monkeypatch.setattr(backend, "MAX_STALENESS_S", YEAR_S)
         assert cache.get("key") == asyncio.run(cache.aget("key")) == cache.get_many(["key"])["key"] == "value"

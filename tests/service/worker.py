@@ -542,6 +542,7 @@ class _WatchedLauncher:
         self.loop = launcher.loop
         self.clock = launcher.clock
         self.slicer = launcher.slicer
+        self.marks = launcher.marks
         self.new_state = launcher.new_state
         self._worker = worker
         self._launcher = launcher

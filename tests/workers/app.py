@@ -159,7 +159,8 @@ class App(Worker):
                 with self.raising("H1", kind, "in this forked process" if is_forked else ""):
                     use("key")
             self.require("H1", not (member.ready or member.is_leader), "is ready or leads, although it is down")
-            self.require("H1", member._state.recent_store(5) is None, "has a recent store, although it is down")
+            with self.raising("H1", kind, ""):
+                member._state.cache()
 
     # From start to exit
 

@@ -133,16 +133,12 @@ class Apps(Workload):
                 break
         else:
             raise InvariantError("H3", f"the writes of {app} wait for a heartbeat or a timer")
-        news = app.call(app.program.publish)
+        app.call(app.program.publish)
         self.service.expect("H5", self._why_unheard, 1.5)
         self.service.expect("H9", lambda: app.process.replica() is None and f"{app} has no copy", 2)
         with app.within("H4", 0, "local reads"):
             total = app.call(member.local.share, 1)
-            recent = app.call(member._state.recent_store, 5)
-            too_recent = app.call(member._state.recent_store, member.staleness_s - 0.001)
         app.require("H4", total == app.site.host.machine.inner.count, f"reads a total of {total}")
-        app.require("H9", recent and int(recent(NEWS.encode())) == news, "has no recent store")
-        app.require("H9", too_recent is None, "has a store that is more recent than its staleness")
         app.require("H2", app.process.replica().machine in app.states(), "leaves its state to the garbage collector")
         app.call(app.program.compare_local_reads)
         reached = [each.node and each.node["id"] for each in app.call(partial(member.status, cluster=True))]

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from functools import cached_property
-from itertools import islice
+from itertools import batched
 from typing import TYPE_CHECKING, Any
 
 from asgiref.sync import sync_to_async
@@ -16,9 +17,10 @@ from quorate.actors.errors import NotANumber
 from quorate.actors.runtime.loop import run
 from quorate.client.store.updates import read_session
 from quorate.django.process import call_timeout_s, get_member
+from quorate.raft.errors import QuorateError, ReadFailed
 
 from . import entries, outages, sessions, writes
-from .options import Options, parse_options
+from .options import Options, Reads, parse_options
 
 if TYPE_CHECKING:
     from quorate.client.store.calls import AsyncKeyValueCalls
@@ -36,9 +38,9 @@ _Encoded = list[tuple[Any, bytes | None]]
 class Cache(BaseCache):
     """A cache in the cluster's store: `CACHES = {"default": {"BACKEND": "quorate.django.Cache"}}`.
 
-    By default, a read sees every write that has returned, on any host. With the option `LOCAL_READS`, it uses this
-    process's own copy of the state instead, which is faster but may lag by up to 5 seconds. Sessions are never read
-    that way.
+    A read sees every write that has returned, on any host. It usually comes from this process's own copy of the cache,
+    under a read lease. With the option `LOCAL_READS` set to False, there is no copy, and every read asks the cluster.
+    With True, the copy also serves without a lease, and may then lag by up to 5 seconds; but not for sessions.
 
     A call that gets no answer within the option `CALL_TIMEOUT`, 10 seconds by default, raises `Unavailable`. If it may
     still take effect, it raises `OutcomeUnknown` instead. Once the member has been without a leader for that long,
@@ -87,15 +89,15 @@ class Cache(BaseCache):
         return False
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
-        found: dict[Any, bytes | None] = {}
-        for batch in _batches(keys):
+        found, remote = self._read_many_here(keys, version)
+        for batch in batched(remote, MAX_READS, strict=False):
             with self._ignoring_outage(outages.misses, batch):
-                found.update(self._read_many(batch, version))
+                found.update(self._ask_many(batch, version))
         return _decoded(found)
 
     async def aget_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
-        found: dict[Any, bytes | None] = {}
-        for batch in _batches(keys):
+        found, remote = self._read_many_here(keys, version)
+        for batch in batched(remote, MAX_READS, strict=False):
             with self._ignoring_outage(outages.misses, batch):
                 values = await asyncio.gather(*(self._aread(key, version) for key in batch))
                 found.update(zip(batch, values, strict=True))
@@ -109,49 +111,50 @@ class Cache(BaseCache):
         return default
 
     def _read(self, key: Any, version: int | None) -> bytes | None:
-        read_locally = self._local_reader(key)
-        if read_locally is not None:
-            return read_locally(self._key(key, version))
-        if sessions.is_only_copy(key):
-            return run(read_session(_blocking(), self._key(key, version), self._timeout_s))
-        return run(_blocking().get(self._key(key, version), self._timeout_s))
+        try:
+            return self._read_here(key, version)
+        except QuorateError:
+            pass  # outside the handler, so that this is not shown as the cause of an outage
+        return run(self._ask(_blocking(), key, version))
 
     async def _aread(self, key: Any, version: int | None) -> bytes | None:
-        read_locally = self._local_reader(key)
-        if read_locally is not None:
-            return read_locally(self._key(key, version))
-        calls = await _awaitable()
+        with suppress(QuorateError):
+            return self._read_here(key, version)
+        return await self._ask(await _awaitable(), key, version)
+
+    async def _ask(self, calls: AsyncKeyValueCalls, key: Any, version: int | None) -> bytes | None:
         if sessions.is_only_copy(key):
             return await read_session(calls, self._key(key, version), self._timeout_s)
         return await calls.get(self._key(key, version), self._timeout_s)
 
-    def _read_many(self, keys: list[Any], version: int | None) -> dict[Any, bytes | None]:
+    def _ask_many(self, keys: Iterable[Any], version: int | None) -> dict[Any, bytes | None]:
+        left_s = run(_blocking().until_leader(self._timeout_s))
+        with get_member().pipeline() as pipeline:
+            futures = {key: pipeline.get(self._key(key, version), left_s) for key in keys}
+        return {key: future.get() for key, future in futures.items()}
+
+    def _read_many_here(self, keys: Iterable[Any], version: int | None) -> tuple[dict[Any, bytes | None], list[Any]]:
+        """Return the values in the order of the keys, with None so far for those that follow, to be asked for."""
         found: dict[Any, bytes | None] = {}
         remote = []
         for key in keys:
-            read_locally = self._local_reader(key)
-            if read_locally is None:
+            try:
+                found[key] = self._read_here(key, version)
+            except QuorateError:
+                found[key] = None
                 remote.append(key)
-            else:
-                found[key] = read_locally(self._key(key, version))
-        if not remote:
-            return found
-        left_s = run(_blocking().until_leader(self._timeout_s))
-        with get_member().pipeline() as pipeline:
-            futures = {key: pipeline.get(self._key(key, version), left_s) for key in remote}
-        return found | {key: future.get() for key, future in futures.items()}
+        return found, remote
 
-    def _local_reader(self, key: Any) -> Callable[[bytes], bytes | None] | None:
-        """Return a function that reads this key locally, or None if the read must go to the cluster.
-
-        Sessions always go to the cluster, since a login or a logout must take effect on all hosts at once.
-        """
-        if not self.options.local_reads or sessions.is_session(key):
-            return None
+    def _read_here(self, key: Any, version: int | None) -> bytes | None:
+        """Read a key from this process's copy of the cache, or raise if the cluster must be asked. This never waits."""
+        reads = self.options.reads
         member = get_member()
-        if not member._lifecycle.is_open:  # the first use would block an event loop
-            return None
-        return member._state.recent_store(MAX_STALENESS_S)
+        if reads is Reads.CLUSTER or not member._lifecycle.is_open:  # the first use would block an event loop
+            raise ReadFailed("this process keeps no copy of the cache")
+        name = self._key(key, version)
+        if name.startswith(self._session_root):  # a login or a logout must take effect on all hosts at once
+            return member._state.cache().read(name, sessions.is_only_copy(key))
+        return member._state.cache().read(name, False, MAX_STALENESS_S if reads is Reads.STALE else 0.0)
 
     # Writes
 
@@ -337,9 +340,3 @@ async def _astorable(key: Any, value: Any) -> bytes | None:
 
 def _decoded(found: Mapping[Any, bytes | None]) -> dict[Any, Any]:
     return {key: entries.decode(data) for key, data in found.items() if data is not None}
-
-
-def _batches(keys: Iterable[Any]) -> Iterator[list[Any]]:
-    remaining = iter(keys)
-    while batch := list(islice(remaining, MAX_READS)):
-        yield batch

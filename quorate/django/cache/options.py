@@ -6,6 +6,7 @@ import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from enum import Enum
 from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
@@ -16,12 +17,20 @@ _KNOWN = ("LOCAL_READS", "CALL_TIMEOUT", "IGNORE_EXCEPTIONS")
 _NAME = re.compile(r"[A-Za-z0-9_.-]{0,64}")
 
 
+class Reads(Enum):
+    """Where a cache is read. The values are those of `LOCAL_READS`."""
+
+    LEASED = None  # in this process while the host has a read lease, and otherwise in the cluster
+    CLUSTER = False
+    STALE = True  # like `LEASED`, but also in this process without a lease
+
+
 @dataclass(frozen=True)
 class Options:
     """The validated `LOCATION` and `OPTIONS` of an alias in `CACHES`."""
 
     location: str
-    local_reads: bool
+    reads: Reads
     call_timeout_s: float
     ignores_outages: bool
 
@@ -51,7 +60,7 @@ def parse_options(location: object, params: Mapping[str, Any]) -> Options:
         raise ImproperlyConfigured("the cache option CALL_TIMEOUT must be a positive number of seconds")
     return Options(
         location,
-        local_reads=_flag(given, "LOCAL_READS"),
+        reads=Reads(_flag(given, "LOCAL_READS")) if "LOCAL_READS" in given else Reads.LEASED,
         call_timeout_s=call_timeout_s,
         ignores_outages=_flag(given, "IGNORE_EXCEPTIONS"),
     )

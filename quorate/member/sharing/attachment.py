@@ -32,7 +32,7 @@ from quorate.transport_zmq.wire.client_codec import Answer
 from quorate.transport_zmq.wire.limits import ClientLimits
 
 from .copies import MAX_QUEUED_BYTES, NO_COPY, Copy, CopyInDoubt, Download
-from .protocol import MAX_BACKLOG_BYTES, VERSION, Edition, Launcher, Message, Pipe, Receiver, View
+from .protocol import MAX_BACKLOG_BYTES, VERSION, CacheReceiver, Edition, Launcher, Message, Pipe, Receiver, View
 
 REST_S = 0.001  # between two slices of work on the copy, for the loop and for the threads that read it
 DISCARD_S = 1.0  # until a dropped copy is freed, since another thread may have been about to read it
@@ -94,6 +94,7 @@ class Attachment(MemberConnections, Receiver):
         schema: the schema in force when it attached, if the machine is typed.
         copy: the copy, once it is restored.
         readable: the same, while local reads may use it. Any thread may read this.
+        cache: gets the owner's messages about the cache, once this process has read that.
         served_queues: returns the names of the queues whose jobs the owner may leave to this process.
     """
 
@@ -113,6 +114,7 @@ class Attachment(MemberConnections, Receiver):
         self.refusal = ""
         self.schema = b""
         self.readable: Copy | None = None
+        self.cache: CacheReceiver | None = None
         self.served_queues: Callable[[], list[str]] = list
         self._launcher = launcher
         self._loop = launcher.loop
@@ -182,6 +184,8 @@ class Attachment(MemberConnections, Receiver):
         self.node.current_ms = None
         self._ran = 0
         self._follow_afresh(0)
+        if self.cache is not None:
+            self.cache.forget_cluster()
 
     def on_welcome(self, version: int, name: str, schema: bytes, *_: object) -> None:
         """Handle an owner's first message. A later release may send more arguments, along with another version."""
@@ -208,6 +212,8 @@ class Attachment(MemberConnections, Receiver):
             node.configuration = Configuration.decode(node.encoded_configuration)
         self._follow_state()
         self._follow_tenure()
+        if "pid" in changes and self.cache is not None:
+            self.cache.on_new_owner()
         self._report_queues()
         self._report_jobs()
         self.follow_role()
@@ -315,6 +321,20 @@ class Attachment(MemberConnections, Receiver):
             # is about to.
             done = 0 if jobs.has_tenure else self.node.granted
             self.tell("jobs", jobs.is_willing, jobs.is_busy, done)
+
+    # The cache; see `cache_feed.py`
+
+    def want_cache(self) -> None:
+        if self.node.pid:  # otherwise the owner's first report has the next read ask again
+            self.tell("cache_wanted")
+
+    def on_cache_begin(self) -> None:
+        assert self.cache is not None
+        self.cache.on_cache_begin()
+
+    def on_cache(self, *changes: Any) -> None:
+        assert self.cache is not None
+        self.cache.on_cache(*changes)
 
     # The copy
 

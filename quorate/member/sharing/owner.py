@@ -33,6 +33,8 @@ if TYPE_CHECKING:
     from quorate.member.ticks.steward import Steward
     from quorate.runtime.member import MemberRuntime
 
+    from .cache_feed import CacheFeed, HostCache
+
 IDLE_POLL_S = 1.0  # how often a ready member checks that it still is; each check costs as much as a heartbeat
 UNREADY_POLL_S = 0.05
 REATTACH_MS = 500  # after a takeover, jobs wait this long for the other processes
@@ -117,6 +119,7 @@ class Owner:
         self._core = core
         self._roster = roster
         self._steward: Steward | None = None
+        self._cache: HostCache | None = None
         self._jobs = jobs
         self.wake = wake
         self._own = Candidate(joined_ms)
@@ -159,6 +162,16 @@ class Owner:
             return True  # after a takeover, it has yet to attach and say so
         candidates = (process.candidate for process in self.attached)
         return any(queue in each.queues and each.silent_s <= MAX_SILENT_S for each in candidates)
+
+    def want_cache(self) -> HostCache | None:
+        """Keep the read lease for a while. Return the source of copies; None unless the store is the built-in one."""
+        store = self.node.store
+        if self._cache is None and type(store) is KeyValue:  # a subclass may change keys in its own way
+            from .cache_feed import HostCache  # only Django reads the cache
+
+            self._cache = HostCache(self.runtime, store)
+        self.node.want_read_lease()
+        return self._cache
 
     def accept(self, pipe: Pipe) -> None:
         """Serve a process that has connected."""
@@ -207,7 +220,12 @@ class Owner:
 
     async def leave(self, deadline: Deadline) -> None:
         """Remove the member from its cluster. No process may run it afterwards, since it would join again."""
-        await self.runtime.membership.joining.leave(deadline)
+        self.node.set_leaving(True)
+        try:
+            await self.runtime.membership.joining.leave(deadline)
+        except BaseException:
+            self.node.set_leaving(False)
+            raise
         self.has_left = True
         self.wake()
 
@@ -376,6 +394,7 @@ class AttachedProcess(Receiver):
         self._has_owners_edition = False
         self._streams: dict[str, int] = {}  # by member
         self._feed: Feed | None = None
+        self._cache_feed: CacheFeed | None = None
         self._outbox: list[Message] = []  # results, which wait for the next `flush`
         self._told: dict[str, Any] = {}  # the fields of the last report
         self._told_index = 0  # the last applied index that it was sent
@@ -440,6 +459,12 @@ class AttachedProcess(Receiver):
             self._feed.is_throttled = is_throttled
             self._flush_soon()
 
+    def on_cache_wanted(self) -> None:
+        host = self._owner.want_cache()
+        if host is not None and self._cache_feed is None:
+            self._cache_feed = host.new_feed(self._flush_if_reading)
+            self._flush_soon()
+
     def on_calls(self, member: str, stream: int, frame: bytes) -> None:
         """Relay a frame of requests, unread: the session in it is the attached process's own."""
         forwarding = self._forwarding
@@ -483,6 +508,8 @@ class AttachedProcess(Receiver):
         self._pipe.close()
         self._more.cancel()
         self._end_feed()  # its entries would otherwise wait for the garbage collector
+        if self._cache_feed is not None:
+            self._cache_feed.close()
         self._node.signals.batch.discard(self._after_batch)
         for stream in self._streams.values():
             self._forwarding.relayed.pop(stream, None)
@@ -495,7 +522,7 @@ class AttachedProcess(Receiver):
         self._flush_soon()
 
     def flush(self) -> None:
-        """Send all that is pending, in this order: entries, the applied index, the report, and the results of calls.
+        """Send all that is pending, in this order: the copies' news, the applied index, the report, and results.
 
         The later messages may depend on the earlier ones.
         """
@@ -506,7 +533,7 @@ class AttachedProcess(Receiver):
         index = self._node.applied_index
         messages: list[Message] = []
         if is_reading:
-            messages += self._from_feed()
+            messages += self._from_feed() + self._from_cache_feed()
         # Results go even to a process that is not reading. The index must precede them, or it might read its copy
         # without a write that has returned (contract H4).
         if index > self._told_index and (is_reading or self._outbox):
@@ -554,6 +581,18 @@ class AttachedProcess(Receiver):
         if not is_up_to_date:
             self._more.set()  # no batch may come to continue the feed
         return [message]
+
+    def _from_cache_feed(self) -> list[Message]:
+        if self._cache_feed is None or self._owner.runtime.failure is not None:
+            return []
+        messages = self._cache_feed.next_messages()
+        if self._cache_feed.is_behind:
+            self._more.set()
+        return messages
+
+    def _flush_if_reading(self) -> None:
+        if not self._pipe.backlog_bytes:  # otherwise `drained` will
+            self._flush_soon()
 
     def _after_batch(self) -> None:
         if self._feed is not None and self._feed.is_holding:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 if TYPE_CHECKING:
     from quorate.actors.ports import Clock
     from quorate.actors.runtime.loop import Loop
+    from quorate.actors.storage.marks import Marks
     from quorate.actors.supervision.runner import Slicer
     from quorate.raft.machines.sessions import SessionMachine
     from quorate.runtime.member import MemberRuntime
@@ -144,6 +145,18 @@ class Receiver:
         """Called when the other end has closed the pipe, or has exited."""
 
 
+class CacheReceiver(Protocol):
+    """What an attached process tells its `LocalCache`."""
+
+    def on_new_owner(self) -> None: ...
+
+    def forget_cluster(self) -> None: ...
+
+    def on_cache_begin(self) -> None: ...
+
+    def on_cache(self, rows: Sequence[Any], index: int, recent_use: int, lease: Sequence[Any]) -> None: ...
+
+
 class Pipe(Protocol):
     """An ordered connection between two processes. No method blocks, or calls the receiver."""
 
@@ -259,6 +272,9 @@ class Launcher(Protocol):
 
     def release(self, runtime: MemberRuntime) -> None:
         """Release the ports and the files."""
+
+    def marks(self) -> Marks | None:
+        """See `Directory.marks`."""
 
     def new_state(self) -> tuple[Any, SessionMachine]:
         """Return a fresh state machine, and the same with sessions, as the node has them before its first entry."""

@@ -86,5 +86,4 @@ def _check_has_no_copy(app):
         total = app.call(app.member.local.share, 1)
     app.require("H9", total == site.host.machine.inner.count, f"reads a total of {total}")
     app.require("H9", app.process.attachment.copy is None, "keeps a copy that has failed")
-    app.require("H9", app.call(app.member._state.recent_store, 5) is None, "has a store without a copy")
     app.require("H9", _served(app)._feed is None, "gets entries without a copy")
