@@ -32,6 +32,7 @@ from quorate.daemon.local_daemons import free_ports
 from quorate.limits import AsyncStorage
 from quorate.raft.machines import kv_quota, kv_transactions
 from quorate.raft.machines.kv_commands import EVICTABLE_ROOT, LIMITS_ROOT, PUT_WITH_TTL
+from quorate.system.clocks import wall_ms
 
 from .peers.system import home
 from .peers.typed.stalls import StallMeter
@@ -127,7 +128,7 @@ def _sessions(scale: int) -> Case:
     def visit(cluster: LocalCluster) -> None:
         key = prefix + random.randbytes(8)
         cluster.put(key, bytes(50), ttl=DAY_S)  # evicts another
-        run(updates.read_session(cluster._async, key, TIMEOUT_S))
+        run(updates.read_cached(cluster._async, key, TIMEOUT_S, wall_ms))
 
     return [*_puts(prefix, count), kv_quota.set_budget(count * 750)], visit
 

@@ -137,6 +137,9 @@ class Pipeline:
             query = kv_commands.get(as_bytes("key", key))
         except OutOfBounds as error:
             return self._failed(error, is_read=True)
+        return self._query(query, timeout)
+
+    def _query(self, query: bytes, timeout: float) -> GeventFuture[Any]:
         return self._start(StoreBytes(query), timeout, _value, is_read=True)
 
     def delete(self, key: bytes | str, timeout: float = 5.0) -> GeventFuture[bool]:

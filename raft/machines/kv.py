@@ -368,8 +368,7 @@ class KeyValue:
 
     def pass_time(self, now_ms: int) -> None:
         """Remove the leases that have expired at this log time, and delete their keys."""
-        if self._level < self._entry_level:
-            # A subclass has reset the store in a command. Switch again, as a member that restores a snapshot would.
+        if self._level < self._entry_level:  # a subclass has reset the store; switch again, as after a restore
             self.__quorate_level__(self._entry_level)
         self._now_ms = now_ms
         # Snapshots do not record an open transaction, and a subclass's own commands may not go through `apply`.
@@ -609,8 +608,8 @@ class KeyValue:
         revision, a list of items, and the first key that was left out (None if there is none). Each item is a key, its
         value, the revision of its last change, and its lease (0 for none). For `kv_leases.listing`, see `Leases.page`.
         For `kv_commands.usage`, it holds `used_bytes`, the numbers of keys and of leases, and `quota_bytes`. For
-        `FULL_USAGE`, `eviction_usage` follows. For `GET_USED`, it holds the value and whether to send a `Use`. For
-        `kv_history.changes`, see `watcher`.
+        `FULL_USAGE`, `eviction_usage` follows. For `GET_USED`, it holds the value, whether to send a `Use`, and
+        `Leases.expiry_ms`. For `kv_history.changes`, see `watcher`.
         """
         try:
             if query and query[0] == RANGE:
@@ -626,7 +625,8 @@ class KeyValue:
                 return Result(DONE, self._quota_usage() + self.eviction_usage())
             if query and query[:2] == GET_USED:
                 value = self._live_value_of(query[2:])
-                return Result(DONE, (value, value is not None and self._wants_use(query[2:])))
+                hints = (False, 0) if value is None else (self._wants_use(query[2:]), self._leases.expiry_ms(query[2:]))
+                return Result(DONE, (value,) + hints)
             if query and query[:2] == QUEUE_PREFIX:
                 return self._get_queues().read(query)
             decoded = decode(query)

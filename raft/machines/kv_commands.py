@@ -45,7 +45,7 @@ EVICTABLE_ROOT = b"quorate/evictable/"  # see `kv_eviction`
 CACHE_LEVEL = 7  # for both
 LIMITS_ROOT = EVICTABLE_ROOT + b"limits/"
 SCHEDULE_CLAIMS = b"quorate/scheduler/claims/"  # see `kv_deadlines`
-GET_USED = bytes([TRANSACTION, 252])  # and a key: a query for its value, and whether to report its use
+GET_USED = bytes([TRANSACTION, 252])  # and a key: a query for its value, whether to report its use, and its expiry
 FULL_USAGE = bytes([TRANSACTION, 253])  # `USAGE` with the evictable keys, which earlier clients do not expect
 
 MAX_KEY_BYTES = 1024  # keys stay in memory and appear in every listing; longer data belongs in values

@@ -197,6 +197,10 @@ class Leases:
         """See `kv_deadlines.TimedLeases`."""
         return False
 
+    def expiry_ms(self, key: bytes) -> int:
+        """See `kv_deadlines.TimedLeases`."""
+        return 0
+
     def attach(self, key: bytes, id: int) -> None:
         """Attach a key to an existing lease, and detach it from any other lease."""
         if key in self.of:

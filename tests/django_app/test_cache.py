@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http import HTTPStatus
@@ -12,6 +13,7 @@ from django.core.exceptions import ImproperlyConfigured
 from quorate import Member, MemberClosed, OutOfBounds, ReadFailed, Unavailable
 from quorate.actors.runtime import background
 from quorate.django.cache import Cache, backend
+from quorate.raft.driver.log_timer import LogTimer
 from tests.member.members import create, running, runtime_of
 from tests.support.threads import started_threads
 from tests.support.waiting import T, until
@@ -197,6 +199,16 @@ def test_waiting_calls_block_neither_the_loop_nor_a_thread(member):
         asyncio.run(call_while_stalled())
     finally:
         resumed.set()
+
+
+def test_expired_key_is_gone_before_the_leader_has_logged_that(member, monkeypatch):
+    cache = new_cache(LOCAL_READS=False)
+    monkeypatch.setattr(LogTimer, "_due_ms", lambda *_: None)  # as with a busy leader, or a slow disk
+    for read in (cache.get, lambda key: cache.get_many([key]).get(key), lambda key: asyncio.run(cache.aget(key))):
+        cache.set("key", "value", 0.1)
+        time.sleep(0.11)
+
+        assert read("key") is None
 
 
 def is_local(cache, key):

@@ -180,7 +180,9 @@ class Sessions(Program):
         stored = self.keys.known.get(key)
         began_s = self.service.now_s()
         self._read.add(key)
-        value = await self.keys.read(key, updates.read_session(worker.calls, key, TIMEOUT_S))
+        value = await self.keys.read(
+            key, updates.read_cached(worker.calls, key, TIMEOUT_S, worker.site.host.wall.wall_ms)
+        )
         if value is None or stored is None or self.service.now_s() - began_s > PROMPT_S:
             return None
         if stored.kind is Kind.UNUSED:  # it may have been evicted during its first read

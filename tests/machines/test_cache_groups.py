@@ -26,7 +26,7 @@ def groups(timed):
 
 def read_session(timed, name):
     """Return whether the session exists, and whether its read has cost a command."""
-    value, wants_use = timed.store.read(kv_commands.GET_USED + SESSIONS + name).value
+    value, wants_use, _ = timed.store.read(kv_commands.GET_USED + SESSIONS + name).value
     if wants_use:
         timed.apply(Use(SESSIONS + name).encode())
     return value is not None, wants_use

@@ -118,7 +118,7 @@ def test_no_query_sees_an_overdue_key_even_if_the_time_comes_into_doubt(behind):
     behind.set_time(0, DAY_MS)
 
     assert not behind.has(b"z")
-    assert behind.store.read(kv_commands.GET_USED + b"z").value == (None, False)
+    assert behind.store.read(kv_commands.GET_USED + b"z").value == (None, False, 0)
     assert [item[0] for item in behind.store.read(kv_ranges.between(b"", None, 1)).value[1]] == [b"zz"]
     assert [keys for *_, keys in behind.store.read(kv_leases.listing(0, 99)).value[0]] == [[b"zz"]]
     assert behind.store.due_ms() == behind.now_ms + 1

@@ -79,7 +79,7 @@ def test_sessions_in_use_and_refused_hits_warn_until_the_budget_is_raised(store)
         for user in users:
             session = f"quorate/evictable/sessions:shop/{user}"
             await calls.put(session, value)
-            await updates.read_session(calls, session.encode(), 10)
+            await updates.read_cached(calls, session.encode(), 10, store.worker.site.host.wall.wall_ms)
             with suppress(StoreFull):
                 await calls.put(f"quorate/evictable/limits/{user}", value)
 

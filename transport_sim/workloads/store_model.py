@@ -404,7 +404,9 @@ class State:
             return "done", self._value(query[1])
         if query[0] == "get-used":
             value = self._value(query[1])
-            return "done", (value, value is not None and cache_model.wants_use(self, query[1]))
+            if value is None:
+                return "done", (None, False, 0)
+            return "done", (value, cache_model.wants_use(self, query[1]), self._expiry_ms(query[1]))
         if query[0] == "queue-count":
             return "done", queue_model.Queue(self, query[1]).counts()
         if query[0] != "range":
@@ -487,6 +489,13 @@ class State:
     def _value(self, key: bytes) -> bytes | None:
         item = self.items.get(key)
         return None if item is None or item.lease in self.overdue else item.value
+
+    def _expiry_ms(self, key: bytes) -> int:
+        lease, clock = self.leases.get(self.items[key].lease), self.clock
+        if lease is None or clock is None:
+            return 0
+        leads_ms = [clock.earliest_ms] if lease.lead_ms is None else [clock.earliest_ms, lease.lead_ms]
+        return clock.origin_ms + lease.until_ms + min(leads_ms)
 
     def _holds(self, kind: str, key: bytes, operand: object) -> bool:
         item = self.items.get(key)

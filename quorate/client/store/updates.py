@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 
 from quorate.actors.client.deadline import Deadline
@@ -14,7 +15,8 @@ from quorate.raft.machines.kv_updates import Hit, Increment, SetTtl, SlidingHit,
 from .protocols import Store
 from .results import in_doubt_without_result, ttl_in_ms
 
-USE_TIMEOUT_S = 1.0  # a cluster that cannot write still serves sessions
+USE_TIMEOUT_S = 1.0  # a cluster that cannot write still serves its cache
+EXPIRY_DOUBT_MS = 200  # twice the error that the time in the log may have; see `timekeeper`
 
 
 async def incr(
@@ -59,18 +61,43 @@ async def sliding_hit(
     return is_admitted, previous_cost, current_cost, left_ms / 1000
 
 
-async def read_session(calls: Store, key: bytes, timeout: float) -> bytes | None:
-    """Return a session's value, and keep it from being evicted before those that nobody reads."""
+async def read_cached(
+    calls: Store, key: bytes, timeout: float, wall_ms: Callable[[], int], reports_use: bool = True
+) -> bytes | None:
+    """Return the value of a cache key, unless it has expired.
+
+    A key goes with the first entry after its TTL, and a query does not wait for that entry. So near the expiry, this
+    sends one.
+
+    Args:
+        wall_ms: the caller's clock. It decides only when to send that entry, unless the cluster cannot write.
+        reports_use: whether to keep a session from being evicted before those that nobody reads.
+    """
     deadline = Deadline(timeout)
     try:
-        found: tuple[bytes | None, bool] = (await calls._query(kv_commands.GET_USED + key, timeout)).value
+        found: tuple[bytes | None, bool, int] = (await calls._query(kv_commands.GET_USED + key, timeout)).value
     except CommandRefused:  # by a member of the last release, during an upgrade
-        found = (await calls._query(kv_commands.get(key), deadline.left_s)).value, False
-    value, wants_use = found
-    if wants_use:
-        with suppress(QuorateError):  # the next read reports it
-            await _apply(calls, Use(key), min(deadline.left_s, USE_TIMEOUT_S))
+        found = (await calls._query(kv_commands.get(key), deadline.left_s)).value, False, 0
+    value, wants_use, expiry_ms = found
+    if is_expiring(expiry_ms, wall_ms()):
+        if not await _use(calls, key, deadline):
+            return value if wall_ms() <= expiry_ms else None
+        value = (await calls._query(kv_commands.get(key), deadline.left_s)).value
+    elif wants_use and reports_use:
+        await _use(calls, key, deadline)  # if that fails, the next read reports it
     return value
+
+
+def is_expiring(expiry_ms: int, wall_ms: int) -> bool:
+    """Whether a key with this expiry, from the answer to `GET_USED`, may be past its TTL."""
+    return 0 < expiry_ms < wall_ms + EXPIRY_DOUBT_MS
+
+
+async def _use(calls: Store, key: bytes, deadline: Deadline) -> bool:
+    with suppress(QuorateError):
+        await _apply(calls, Use(key), min(deadline.left_s, USE_TIMEOUT_S))
+        return True
+    return False
 
 
 async def _apply(calls: Store, update: Increment | SetTtl | Hit | Use, timeout: float) -> Result:

@@ -13,11 +13,13 @@ from asgiref.sync import sync_to_async
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, MEMCACHE_MAX_KEY_LENGTH, BaseCache
 from django.core.exceptions import SynchronousOnlyOperation
 
-from quorate.actors.errors import NotANumber
+from quorate.actors.errors import CommandRefused, NotANumber
 from quorate.actors.runtime.loop import run
-from quorate.client.store.updates import read_session
+from quorate.client.store.updates import is_expiring, read_cached
 from quorate.django.process import call_timeout_s, get_member
 from quorate.raft.errors import QuorateError, ReadFailed
+from quorate.raft.machines.kv_commands import GET_USED
+from quorate.system.clocks import wall_ms
 
 from . import entries, outages, sessions, writes
 from .options import Options, Reads, parse_options
@@ -123,15 +125,21 @@ class Cache(BaseCache):
         return await self._ask(await _awaitable(), key, version)
 
     async def _ask(self, calls: AsyncKeyValueCalls, key: Any, version: int | None) -> bytes | None:
-        if sessions.is_only_copy(key):
-            return await read_session(calls, self._key(key, version), self._timeout_s)
-        return await calls.get(self._key(key, version), self._timeout_s)
+        return await read_cached(calls, self._key(key, version), self._timeout_s, wall_ms, sessions.is_only_copy(key))
 
     def _ask_many(self, keys: Iterable[Any], version: int | None) -> dict[Any, bytes | None]:
         left_s = run(_blocking().until_leader(self._timeout_s))
         with get_member().pipeline() as pipeline:
-            futures = {key: pipeline.get(self._key(key, version), left_s) for key in keys}
-        return {key: future.get() for key, future in futures.items()}
+            futures = {key: pipeline._query(GET_USED + self._key(key, version), left_s) for key in keys}
+        found = {}
+        for key, future in futures.items():
+            with suppress(CommandRefused):  # see `read_cached`, also for the expiry
+                value, _, expiry_ms = future.get()
+                if not is_expiring(expiry_ms, wall_ms()):
+                    found[key] = value
+                    continue
+            found[key] = run(self._ask(_blocking(), key, version))
+        return found
 
     def _read_many_here(self, keys: Iterable[Any], version: int | None) -> tuple[dict[Any, bytes | None], list[Any]]:
         """Return the values in the order of the keys, with None so far for those that follow, to be asked for."""
