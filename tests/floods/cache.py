@@ -1,11 +1,13 @@
 """What Django does with the store: floods of pages, sessions and task results, beside what must survive them."""
 
+from contextlib import suppress
 from functools import partial
 
 from quorate.client.store import updates
 from quorate.django.cache import entries, writes
 from quorate.django.cache.backend import MAX_STALENESS_S
 from quorate.member.local import LocalState
+from quorate.raft.errors import ReadFailed
 from quorate.raft.machines.kv_commands import EVICTABLE_ROOT
 from quorate.transport_sim.world.checker_state import InvariantError
 
@@ -59,16 +61,19 @@ class Cache(Program):
         """Read as the option `LOCAL_READS` does, as soon as a worker can after the cluster's start."""
         if self._start is None or worker in self._readers or not worker.is_open or worker.process.owner is None:
             return
-        read = LocalState(lambda: worker.process).recent_store(MAX_STALENESS_S)
-        if read is None:
+        read = partial(LocalState(lambda: worker.process).cache().read, max_staleness_s=MAX_STALENESS_S)
+        try:
+            read(CACHE)
+        except ReadFailed:
             return
         self._readers.add(worker)
         for key, stored in self.keys.known.items():
             is_cached = key.startswith(CACHE) and stored.ttl_s is not None
             if is_cached and self.clocks.had_passed(stored.ttl_s + MAX_STALENESS_S, stored.span, self._start):
                 self.seen["local reads of expired keys"] += 1
-                if read(key) is not None:
-                    raise InvariantError("J3", f"after a start, {worker} reads the expired {key.decode()} locally")
+                with suppress(ReadFailed):
+                    if read(key) is not None:
+                        raise InvariantError("J3", f"after a start, {worker} reads the expired {key.decode()} locally")
 
     def _new_values(self, root, count, size_bytes):
         numbers = [next(self.numbers) for _ in range(count)]

@@ -21,6 +21,7 @@ class Releases(Application):
 
     Attributes:
         is_store: whether the machine is the store itself, which records no commands.
+        store_type: the class of the members' stores.
         model: the checker's machine, which knows the committed commands and the version in force.
         answers: by position, each command that a member has applied, and the first answer of the code in force to it,
             or else the latest provisional one.
@@ -29,6 +30,7 @@ class Releases(Application):
     def __init__(self, first: type[Any] | None) -> None:
         super().__init__(first, model=CheckedVault)
         self.is_store = first is KeyValue
+        self.store_type = _BareStore if self.is_store else _UnrecordedStore
         self.follows_levels = True
         self.model = SnapshotMachine()
         self.answers: dict[int, tuple[bytes, int | Answer]] = {}

@@ -29,6 +29,7 @@ from quorate.transport_sim.world.rng import RandomSource
 from quorate.transport_sim.world.watchers import Reply
 from quorate.typed.snapshots import UnreadableField
 
+from .cache_ports import cache_ports
 from .environment import Environment, Plan
 from .worker import Site, Worker
 from .workload import Workload
@@ -86,6 +87,7 @@ class Service(Environment, ExitStack):
     def __enter__(self) -> Service:
         self.callback(MUTED.reset, MUTED.set(True))
         self.callback(VIRTUAL_CLOCK.reset, VIRTUAL_CLOCK.set(self.now_s))
+        self.enter_context(cache_ports(self.releases))
         self.workloads = [each(self) for each in self.plan.workloads]
         self.push(self._end)
         return self

@@ -558,6 +558,10 @@ class RecordingStore:
     def quota_bytes(self) -> Any:
         return self.inner.quota_bytes
 
+    @property
+    def _leases(self) -> Any:
+        return self.inner._leases  # see `kv_cache.touched_by`
+
     def __quorate_level__(self, level: int) -> None:
         self.inner.__quorate_level__(level)
 

@@ -11,6 +11,7 @@ from quorate.actors.runtime import background
 from quorate.member import leadership, local
 from quorate.member.errors import MemberFailed
 from quorate.raft.errors import ReadFailed
+from quorate.raft.machines.kv_cache import PREFIXES
 from quorate.transport_sim.workloads.member_ports import JobFailed
 from tests.support.drills import SEEDS
 from tests.workers.drills.stage import KEY, PROMPT_S, app_stage
@@ -93,16 +94,24 @@ def test_waiting_for_the_owner_does_not_make_a_query_expensive(seed):
         stage.within("H5", 1.5, lambda: heard[-1] == b"2", "the callback has not heard of the next change")
 
 
+def _reads_cache(app):
+    try:
+        app.member._state.cache().read(PREFIXES[0], max_staleness_s=5)
+    except ReadFailed:
+        return False
+    return True
+
+
 def test_read_without_a_copy_fetches_one_except_in_a_guest(seed):
-    """A read that must not wait fetches a copy for the next one, except in a guest. One that waits has a limit."""
+    """A read of the cache fetches a copy for the next one, except in a guest. A read that waits has a limit."""
     with app_stage(seed) as stage:
         stage.start_app()
         for app in (stage.start_app(), stage.start_app(is_guest=True)):
             app.call(app.member.incr, KEY)
-            recent_store = partial(app.call, app.member._state.recent_store, 5)
-            app.require("H9", recent_store() is None and not app.states(), "has a copy before it has read locally")
+            app.require("H9", not app.call(_reads_cache, app), "has a copy before it has read locally")
             stage.run(1.5)
-            app.require("H9", (recent_store() is None) == app.is_guest, "is wrong about fetching a copy")
+            app.require("H9", app.call(_reads_cache, app) != app.is_guest, "is wrong about fetching a copy")
+            app.require("H9", not app.states(), "fetches the whole state to read the cache")
         app.is_frozen = True
         with patch.object(local, "READER_WAIT_S", 0.1), app.raising("H4", ReadFailed, "thread is blocked"):
             app.call(app.member.local_store.get, KEY)
