@@ -7,6 +7,7 @@ and its arguments. The replies are JSON, too.
 from __future__ import annotations
 
 import json
+import logging
 import os
 import sys
 import time
@@ -124,6 +125,7 @@ def _start_peers_django(addresses: Addresses) -> None:
 def main() -> None:
     """Serve requests until this process is killed."""
     process, addresses = json.loads(sys.argv[1])
+    logging.getLogger("quorate").setLevel(logging.ERROR)  # stopped members and unserved queues are intended
     host = Host(Process(process), Addresses(**addresses))
     for line in sys.stdin:
         name, *arguments = json.loads(line) or ["status"]

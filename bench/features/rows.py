@@ -160,7 +160,7 @@ ROWS = (
     Row("typed", "typed query", "Redis", (2, 800), "records", _QUERIES),
     Row("tasks", "enqueue a task", "SQLite", (3, 3000), "words", _django(tasks.enqueue, tasks.enqueue_async)),
     Row("tasks", "run a task", "SQLite", (3, 3000), "words", _members(tasks.run, tasks.run)),
-    Row("jobs", "put and run", "Dramatiq", (2, 150), "jobs", _JOBS),
+    Row("jobs", "put and run", "Dramatiq", (2, 60), "jobs", _JOBS),
     Row("backups", "backup", "etcd", (2000, 60_000), STORED_KEYS, _BACKUPS),
     Row("backups", "restore", "etcd", (2000, 60_000), STORED_KEYS, _RESTORES),
     Row("start", "start-up", "Redis", (2000, 60_000), STORED_KEYS, _STARTS),  # last, because it needs n3 stopped

@@ -92,8 +92,7 @@ class Servers:
     def _host(self, process: Process) -> hosts.Host:
         if process not in self._hosts:
             settings = [process, asdict(self._addresses)]
-            log = self._folder / f"{process}.log"
-            self._hosts[process] = self._stack.enter_context(hosts.launch("bench.features.host", settings, log))
+            self._hosts[process] = self._stack.enter_context(hosts.launch("bench.features.host", settings, log=None))
             self._stack.callback(_kill_with_children, self._hosts[process])
         return self._hosts[process]
 

@@ -10,7 +10,7 @@ from django.core.management import call_command
 
 from bench.features.caller import Caller, Timer, timed
 
-TASKS_PER_RUN = 10
+TASKS_PER_RUN = 5
 
 
 def _task() -> Any:
