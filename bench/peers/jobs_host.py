@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from importlib import import_module
 from typing import Any
 
 MIN_JOBS = 64
@@ -90,9 +91,8 @@ class DramatiqHost:
     """Dramatiq with its default middleware."""
 
     def __init__(self, settings: dict[str, Any]) -> None:
-        from dramatiq.brokers.redis import RedisBroker
-
-        self._broker = RedisBroker(host=settings["host"], port=settings["port"], max_connections=10_000)
+        redis = import_module("dramatiq.brokers.redis")  # by name, so that types check alike with and without it
+        self._broker = redis.RedisBroker(host=settings["host"], port=settings["port"], max_connections=10_000)
         self._prefetch = settings["prefetch"]
 
     def status(self) -> dict[str, bool]:
@@ -104,8 +104,7 @@ class DramatiqHost:
             return {"ready": False, "leads": True}
 
     def throughput(self, workers: int, producers: int, seconds: float) -> Figures:
-        import dramatiq
-
+        dramatiq = import_module("dramatiq")
         load = Throughput(producers)
         actor = dramatiq.actor(load.run, broker=self._broker)
         self._broker.emit_after("process_boot")  # as Dramatiq's command does
