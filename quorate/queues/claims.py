@@ -64,6 +64,8 @@ class Claim:
         starts: the store's count of the job's claims, including this one. It exceeds `attempt` after a crash.
         context: the trace context of its put; empty if there was none.
         until_s: the time before which its lease cannot expire.
+        is_prefetched: whether no worker had asked for it. The store then counts it only from its first renewal on.
+        took_s: how long a pool has taken to run it; infinite until then.
         holders: the thread and the task that run it.
         begin_by_s: when the job returns to the queue if its worker has not begun it; infinite once it has.
         on_stored: lets its worker begin, if that has to wait until the first report is stored.
@@ -84,6 +86,8 @@ class Claim:
     tally: Tally
     token: int
     context: bytes = b""
+    is_prefetched: bool = False
+    took_s: float = math.inf
     holders: tuple[object, ...] = ()
     begin_by_s: float = math.inf
     on_stored: Callable[[], object] | None = None

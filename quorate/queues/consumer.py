@@ -1,7 +1,7 @@
 """Claims, renews and finishes the jobs of one queue for all workers of a process.
 
 A consumer has one request in flight. Whatever its workers finish or ask for meanwhile goes into the next, so more
-workers mean fewer log entries per job. It claims jobs only for workers that are waiting.
+workers mean fewer log entries per job. It claims jobs only when a worker waits; see also `prefetch`.
 
 When a job arrives in an empty queue, a consumer in each process wakes up and tries to claim it. Each failed claim
 wastes a log entry. So a consumer that loses the race *stands by*: when it is next woken, it pauses, and claims only if
@@ -27,6 +27,7 @@ from . import operations, stored
 from .claims import MAX_COUNT, Claim, Policy, Taker, Tally
 from .errors import JobLost, QueueEmpty
 from .home import Home, Reply
+from .prefetch import Prefetched
 from .stored import Exchanged, StoredJobs
 from .watch import ReadyWatch
 
@@ -72,6 +73,7 @@ class Consumer:
         self.home = group.home
         self.policy = policy
         self.timeout_s = max(policy.ttl, CALL_S)  # of an exchange
+        self.prefetched = Prefetched(self.home.now_s)  # they are also in `_running`
         self._watch = watch
         self._woken: Event | None = None  # while the task runs
         self._takers: OrderedDict[Taker, None] = OrderedDict()
@@ -103,6 +105,7 @@ class Consumer:
             if claim.holders == taker.holders:  # the worker wants another job, so it was not stopping
                 self._count_interruption(claim)
         self._takers[taker] = None
+        self._serve_prefetched()
         self.wake()
 
     def time_out(self, taker: Taker) -> None:
@@ -114,9 +117,14 @@ class Consumer:
     def withdraw(self, taker: Taker) -> None:
         """Forget a worker that no longer waits, and return the job that it has not begun."""
         self._answer([taker])
-        if taker.claim is not None and taker.claim in self._running:
-            self._end(taker.claim, taker.claim.refund_report())
+        if taker.claim is not None:
+            self.put_back(taker.claim)
         self.wake()
+
+    def put_back(self, claim: Claim) -> None:
+        """Return a job that has not begun."""
+        if claim in self._running:
+            self._end(claim, claim.refund_report())
 
     def finish(self, claim: Claim, problem: str | None, reply: Reply | None, *, backs_off: bool = True) -> None:
         """Mark a job done, or record the problem with which its attempt has failed."""
@@ -125,6 +133,7 @@ class Consumer:
                 reply.send(JobLost(self.policy.name, claim.id.decode()))
             return
         claim.reply = reply
+        self.prefetched.note_job(claim.took_s)
         if claim.verdict is not None:
             self._end(claim, claim.dead_report(claim.verdict))
         elif problem is None:
@@ -162,6 +171,7 @@ class Consumer:
     def stop(self, caller: object, grace_s: float = math.inf) -> None:
         """Begin the grace period. `caller` is the thread or task that waits for the stop, and so cannot run a job."""
         grace_s = min(grace_s, self.policy.grace)
+        self._return_prefetched()
         for claim in list(self._running):
             claim.is_stopping = True
             if claim.on_stored is not None:
@@ -214,6 +224,8 @@ class Consumer:
         self._watch.discard(self._on_ready)
 
     async def _step(self, woken: Event) -> None:
+        if self.prefetched.until_s <= self.home.now_s():
+            self._return_prefetched()
         self._queue_renewals()
         late = list(self._late)  # only a request that begins after their deadline can refuse them
         wanted = self._wanted()
@@ -238,7 +250,7 @@ class Consumer:
 
     async def _idle(self, woken: Event, wanted: int) -> None:
         now_s = self.home.now_s()
-        until_s = next(iter(self._running.values()), math.inf)
+        until_s = min(next(iter(self._running.values()), math.inf), self.prefetched.until_s)
         if self._takers and not self.group.is_stopping:
             if not self._has_ready and self._look_at_s == math.inf:
                 self._watch.add(self._on_ready, self.policy.name)
@@ -260,6 +272,7 @@ class Consumer:
         now_s = self.home.now_s()
         if next(iter(self._running.values()), math.inf) > now_s:
             return
+        self._return_prefetched()  # a renewal would count them as begun
         soon_s = now_s + self.policy.ttl / 6
         for claim in list(takewhile(lambda claim: self._running[claim] <= soon_s, self._running)):
             self._running[claim] = now_s + self.policy.ttl / 3
@@ -277,7 +290,8 @@ class Consumer:
         if wanted:
             self._open_ticket = ticket
         ttl_ms = round(1000 * policy.ttl)
-        request = Exchange(stored.wall_ms(), ticket, ttl_ms, MAX_COUNT, wanted, is_undo, list(sent.values()))
+        prefetch = self.prefetched.wanted if wanted else 0
+        request = Exchange(stored.wall_ms(), ticket, ttl_ms, MAX_COUNT, wanted, is_undo, list(sent.values()), prefetch)
         asked_s = self.home.now_s()
         try:
             result = await operations.exchange(self._jobs(), request, self.timeout_s)
@@ -293,10 +307,12 @@ class Consumer:
         until_s = asked_s + SAFE_TTL_FRACTION * policy.ttl  # see `LeaseKeepalive`
         for (claim, report), is_accepted in zip(sent.items(), result.accepted, strict=True):
             self._on_answer(claim, report, bool(is_accepted), until_s)
-        for id, data, starts, tally, token, context in result.claimed:
+        for number, (id, data, starts, tally, token, context) in enumerate(result.claimed):
             claim = Claim(self.home, ticket, until_s, id, data, starts, Tally.decode(tally), token, context)
             claim.era = self.home.era
-            self._hand_out(claim, asked_s)
+            claim.is_prefetched = number >= wanted
+            self._accept(claim, asked_s)
+        self._serve_prefetched()
         self._adjust_standby(result, was_only_claim=bool(wanted) and not sent)
         if result.stray_key is not None:
             await self._refuse(stored.stray_key_error(result.stray_key))
@@ -327,7 +343,7 @@ class Consumer:
         elif isinstance(error, JobLost) and report.state == FINISHED:
             logger.warning("{}", error)
 
-    def _hand_out(self, claim: Claim, asked_s: float) -> None:
+    def _accept(self, claim: Claim, asked_s: float) -> None:
         has_crashed = claim.note_crash()
         if (report := self._reason_not_to_run(claim)) is not None:
             self._reports[claim] = report
@@ -336,24 +352,38 @@ class Consumer:
         if claim.is_suspect:
             self.group.suspect = claim
         self._has_warned = False
-        taker, _ = self._takers.popitem(last=False)
-        self._late.pop(taker, None)
-        taker.claim = claim
-        claim.holders = taker.holders
         self._running[claim] = asked_s + self.policy.ttl / 3
         if (limit_s := self.policy.warn_after) is not None:
             warn = partial(self._warn, claim.id, f"is still running after {limit_s:g} s, the queue's warn_after")
             claim.timers.append(self.home.loop.call_later(limit_s, warn))
+        if claim.is_prefetched:
+            self.prefetched.add(claim, asked_s)
+        else:
+            self._hand_out(claim, must_store=has_crashed or claim.is_suspect)
+
+    def _hand_out(self, claim: Claim, *, must_store: bool = False) -> None:
+        taker, _ = self._takers.popitem(last=False)
+        self._late.pop(taker, None)
+        taker.claim = claim
+        claim.holders = taker.holders
         claim.on_stored = taker.reply.send
-        if has_crashed or claim.is_suspect:
+        if must_store:
             self._reports[claim] = claim.running_report(self.policy)  # the job may kill this process at once
         else:
             self._let_begin(claim)
 
+    def _serve_prefetched(self) -> None:
+        while self._takers and (claim := self.prefetched.take()) is not None:
+            self._hand_out(claim)
+
+    def _return_prefetched(self) -> None:
+        for claim in self.prefetched.clear():
+            self.put_back(claim)
+
     def _reason_not_to_run(self, claim: Claim) -> Report | None:
         """Return the report with which a new claim ends at once, if it does."""
         group = self.group
-        if group.is_stopping or claim.lose_if_overdue() or not self._takers:
+        if group.is_stopping or claim.lose_if_overdue() or not (self._takers or claim.is_prefetched):
             return claim.refund_report()
         if claim.is_suspect and claim.attempt > self.policy.attempts:
             return claim.abandoned_report()
@@ -403,6 +433,7 @@ class Consumer:
 
     def _drop_jobs(self, error: Exception) -> None:
         """Forget all claims. Their jobs return to the queue when their leases expire."""
+        self.prefetched.clear()
         for claim in list(self._running):
             self._release(claim)
         for claim in self._reports:

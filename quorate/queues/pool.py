@@ -84,6 +84,7 @@ class Pool:
                 job = await worker.take(None)
             except QuorateError:
                 return
+            began_s = consumer.home.now_s()
             try:
                 error = await self._run(job)
             except BaseException as interruption:  # the program is ending
@@ -92,6 +93,7 @@ class Pool:
                     raise
                 get_hub().handle_system_error(type(interruption), interruption)  # raises it in the main greenlet
                 continue
+            job._keepalive.took_s = consumer.home.now_s() - began_s
             # A member logs its own failure. A traceback from each job whose call it has failed would bury the cause.
             was_cut_off = consumer.home.has_failed or (consumer.group.is_stopping and job._keepalive.is_lost)
             self._submit(worker, job, error, was_cut_off=was_cut_off)

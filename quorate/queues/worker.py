@@ -88,23 +88,19 @@ class Worker:
         """Wait for a job that this release can decode, or raise `QueueEmpty`. Pass it to `finish` or `submit`."""
         deadline = None if timeout is None else Deadline(timeout)
         while True:
-            taker = Taker(self._home.new_reply(), self._holders) if self._relay is None else self._relay.new_taker()
+            claim = self._consumer.prefetched.take() or await self._ask(deadline)
             try:
-                self._home.call(partial(self._consumer.enter, taker))
-                if self._relay is not None:
-                    taker = await self._relay.get()
-                claim = await self._wait(taker, deadline)
                 claim.holders = self._holders
                 claim.begin_by_s = math.inf
                 value, problem = decode(self._kind, claim.data)
                 if problem:
                     self._leave_to_others(claim, problem)
                 elif claim.lose_if_overdue():  # this thread or loop has stalled
-                    self._home.call(partial(self._consumer.withdraw, taker))
+                    self._home.call(partial(self._consumer.put_back, claim))
                 else:
                     return Job(claim.id.decode(), value, claim.attempt, claim.token, claim)
             except BaseException:
-                self._home.call(partial(self._consumer.withdraw, taker))
+                self._home.call(partial(self._consumer.put_back, claim))
                 raise
 
     async def finish(self, job: Job[Any], error: BaseException | None) -> None:
@@ -151,6 +147,17 @@ class Worker:
     def give_back(self, job: Job[Any]) -> None:
         """Return a job that the end of the program has interrupted."""
         self._home.call(partial(self._consumer.cut_off, job._keepalive))
+
+    async def _ask(self, deadline: Deadline | None) -> Claim:
+        taker = Taker(self._home.new_reply(), self._holders) if self._relay is None else self._relay.new_taker()
+        try:
+            self._home.call(partial(self._consumer.enter, taker))
+            if self._relay is not None:
+                taker = await self._relay.get()
+            return await self._wait(taker, deadline)
+        except BaseException:
+            self._home.call(partial(self._consumer.withdraw, taker))
+            raise
 
     async def _wait(self, taker: Taker, deadline: Deadline | None) -> Claim:
         if deadline is None:

@@ -49,6 +49,10 @@ MAX_PRIORITY = 100  # and its negative is the lowest
 MAX_CONTEXT_BYTES = 1024  # enough for W3C's `traceparent` and `tracestate`
 MAX_WALL_MS = 1 << 46  # with any delay, it fits the 14 digits in a key
 
+# An exchange that prefetches sends this plus their number as its `max_attempts`, which no worker of 0.4 exceeds.
+# A store below level 8 thus serves the rest of it, and the sender need not know the level.
+_PREFETCH_BASE = 1 << 31
+
 _ADD = ">QIH"
 _JOB = ">QHIbH"
 _EXCHANGE = ">QQQIHBH"
@@ -91,6 +95,8 @@ class Exchange:
             workers of release 0.4 rely on that.
         wanted: how many jobs to claim.
         is_undo: whether to return the jobs with this ticket, because the result of their claim was lost.
+        prefetch: how many more jobs to claim, as long as the next one is new. Their attempts count only from their
+            first report on, since they may never begin. It replaces `max_attempts`, and needs feature level 8.
     """
 
     def __init__(
@@ -102,6 +108,7 @@ class Exchange:
         wanted: int,
         is_undo: bool,
         reports: "list[Report]",
+        prefetch: int = 0,
     ) -> None:
         self.wall_ms = wall_ms
         self.ticket = ticket
@@ -110,6 +117,7 @@ class Exchange:
         self.wanted = wanted
         self.is_undo = is_undo
         self.reports = reports
+        self.prefetch = prefetch
 
 
 def add(name: bytes, wall_ms: int, limit: int, jobs: "Sequence[NewJob]") -> bytes:
@@ -129,7 +137,7 @@ def exchange(name: bytes, request: Exchange) -> bytes:
         request.wall_ms,
         request.ticket,
         request.ttl_ms,
-        request.max_attempts,
+        _PREFETCH_BASE + request.prefetch if request.prefetch else request.max_attempts,
         request.wanted,
         request.is_undo,
         len(request.reports),
@@ -201,7 +209,8 @@ def decode_exchange(data: bytes, at: int) -> Exchange:
         report, at = _take_report(data, at)
         reports.append(report)
     check_end(data, at)
-    return Exchange(wall_ms, ticket, ttl_ms, max_attempts, wanted, undo == 1, reports)
+    prefetch = min(max(max_attempts - _PREFETCH_BASE, 0), MAX_BATCH - wanted)
+    return Exchange(wall_ms, ticket, ttl_ms, max_attempts, wanted, undo == 1, reports, prefetch)
 
 
 def decode_id(data: bytes, at: int) -> bytes:

@@ -207,18 +207,22 @@ class _Queue:
         claimed: list[Claimed] = []
         buried: list[bytes] = []
         size_bytes = 0
-        while len(claimed) + len(buried) < request.wanted and size_bytes < MAX_CLAIMED_BYTES:
+        limit = request.wanted + (request.prefetch if self._store._is_level_8() else 0)
+        while len(claimed) + len(buried) < limit and size_bytes < MAX_CLAIMED_BYTES:
             key = index.next_key()
             if key is None:
                 break
             record = index.record_at(key)
             if record is None:
                 return accepted, claimed, buried, key, True
+            is_prefetch = len(claimed) + len(buried) >= request.wanted
+            if is_prefetch and not self._is_new(key, record):
+                break
             if key in index.taken and record.attempts >= request.max_attempts:
                 self._bury(key, record, ABANDONED)
                 buried.append(record.id)
             else:
-                claimed.append(self._claim(key, record, worker, request.ttl_ms))
+                claimed.append(self._claim(key, record, worker, request.ttl_ms, is_prefetch))
                 size_bytes += len(claimed[-1][1]) + len(claimed[-1][-1])
         return accepted, claimed, buried, None, index.has_ready
 
@@ -243,17 +247,23 @@ class _Queue:
         self._retry(key, Record(record.id, record.slot, record.put_ms))
         return id
 
-    def _claim(self, key: bytes, record: Record, worker: bytes, ttl_ms: int) -> "Claimed":
+    def _is_new(self, key: bytes, record: Record) -> bool:
+        """Whether a job cannot have killed a worker, and would return to the same position in the queue."""
+        return key == self._prefix + READY + record.id and not record.attempts and not record.tally
+
+    def _claim(self, key: bytes, record: Record, worker: bytes, ttl_ms: int, is_prefetch: bool) -> "Claimed":
         store = self._store
         taken = self._prefix + TAKEN + record.id
-        record.attempts += 1  # it counts from now on, in case the job kills its worker
+        attempts = record.attempts + 1
+        if not is_prefetch:
+            record.attempts = attempts  # it counts from now on, in case the job kills its worker
         store._operate(PUT_WITH_TTL, taken + LEASE, worker, ttl_ms)
         store._put(taken, record.encode(worker))
         if key != taken:
             store._delete(key)
         value = store._value_of(self._prefix + VALUES + record.id) or b""
         context = self._index.attributes_of(record).context[: commands.MAX_CONTEXT_BYTES]
-        return record.id, value, record.attempts, record.tally, store.revision, context
+        return record.id, value, attempts, record.tally, store.revision, context
 
     def _report(self, report: "Report", request: "Exchange") -> bool:
         """Return whether a report counts. From feature level 8 on, it does until another claim has replaced its own."""

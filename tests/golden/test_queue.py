@@ -117,5 +117,19 @@ def run_late_reports():
     return {"result": store.encode_result(result).hex(), "keys": keys, "ttls_ms": ttls_ms}
 
 
+def test_prefetch_has_its_golden_encoding_and_effect_at_level_8():
+    store = KeyValue()
+    store.__quorate_level__(8)
+    store.__quorate_time__(1, 0, 0)
+    store.apply(commands.add(b"q", 1000, 7, [(0, b"", b"value", 0, b"")] * 4))
+    command = commands.exchange(b"q", commands.Exchange(2000, 1, 500, 3, 1, False, [], prefetch=2))
+
+    store.apply(command)
+
+    assert command.hex() == "05ff0200017100000000000007d0000000000000000100000000000001f4800000020001000000"
+    held = [json.loads(value) for key, value in store.items() if b"/held/" in key and not key.endswith(stored.LEASE)]
+    assert [attempts for _, _, _, attempts, *_ in held] == [1, 0, 0]
+
+
 def test_late_reports_have_their_golden_effects_at_level_8():
     assert run_late_reports() == json.loads(GOLDEN.with_name("queue_level_8.json").read_text())

@@ -17,6 +17,8 @@ PREFIX = b"quorate/queues/q/"
 def new_store(level=7):
     store = KeyValue()
     store.__quorate_level__(level)
+    if level >= 8:
+        store.__quorate_time__(1, 0, 0)
     return store
 
 
@@ -24,13 +26,14 @@ def add(key=b"", delay_ms=0, limit=1000, value=b"value", priority=0, context=b""
     return kv_queue_commands.add(b"q", 5000, limit, [(delay_ms, key, value, priority, context)])
 
 
-def exchange(*reports, ticket=1, wanted=0, is_undo=False):
-    return kv_queue_commands.exchange(b"q", Exchange(5000, ticket, 1000, 2, wanted, is_undo, list(reports)))
+def exchange(*reports, ticket=1, wanted=0, is_undo=False, prefetch=0):
+    return kv_queue_commands.exchange(b"q", Exchange(5000, ticket, 1000, 2, wanted, is_undo, list(reports), prefetch))
 
 
-def claim(store, ticket=1, wanted=1):
+def claim(store, ticket=1, wanted=1, prefetch=0):
     """Return the id and the attempts of each claimed job."""
-    return [(id, attempts) for id, _, attempts, *_ in store.apply(exchange(ticket=ticket, wanted=wanted)).value[1]]
+    claimed = store.apply(exchange(ticket=ticket, wanted=wanted, prefetch=prefetch)).value[1]
+    return [(id, attempts) for id, _, attempts, *_ in claimed]
 
 
 def is_accepted(store, report):
@@ -76,7 +79,6 @@ def test_at_level_7_only_the_holder_of_the_lease_finishes_a_job():
 @pytest.mark.parametrize(("state", "after"), [(FINISHED, (0, 0, 0, 0)), (RUNNING, (0, 0, 1, 0))])
 def test_report_counts_after_the_lease_until_the_job_is_claimed_again(state, after):
     store = new_store(8)
-    store.__quorate_time__(1, 0, 0)
     id = store.apply(add()).value[0]
     claim(store)
     store.pass_time(1001)
@@ -87,6 +89,46 @@ def test_report_counts_after_the_lease_until_the_job_is_claimed_again(state, aft
     assert not is_accepted(store, Report(id, 1, state, 1, 0))
     assert is_accepted(store, Report(id, 2, state, 2, 0))
     assert counts(store) == after
+
+
+@pytest.mark.parametrize(("level", "claimed"), [(7, 1), (8, 3)])
+def test_prefetch_is_ignored_below_level_8_as_by_earlier_releases(level, claimed):
+    store = new_store(level)
+    for _ in range(4):
+        store.apply(add())
+    assert len(claim(store, prefetch=2)) == claimed
+
+
+def test_prefetched_job_counts_only_from_its_first_report():
+    store = new_store(8)
+    asked, renewed, waiting = [store.apply(add()).value[0] for _ in range(3)]
+    assert claim(store, prefetch=2) == [(asked, 1), (renewed, 1), (waiting, 1)]
+    assert is_accepted(store, Report(renewed, 1, RUNNING, 1, 0))
+
+    store.pass_time(1001)
+
+    assert claim(store, 2, wanted=3) == [(asked, 2), (renewed, 2), (waiting, 1)]
+
+
+@pytest.mark.parametrize(
+    ("attempts", "tally", "delay_ms"), [(1, 0, 0), (0, 1, 0), (0, 0, 100)], ids=["begun", "cut off", "delayed"]
+)
+def test_prefetch_ends_at_a_job_that_is_not_new(attempts, tally, delay_ms):
+    store = new_store(8)
+    id = store.apply(add(priority=1)).value[0]
+    claim(store)
+    assert is_accepted(store, Report(id, 1, RETRY, attempts, tally, delay_ms))
+    urgent, _ = [store.apply(add(priority=priority)).value[0] for priority in (2, 0)]
+    store.pass_time(101)
+
+    assert claim(store, prefetch=2) == [(urgent, 1)]
+
+
+def test_prefetch_keeps_an_entry_within_its_limit():
+    store = new_store(8)
+    for _ in range(kv_queue_commands.MAX_BATCH + 1):
+        store.apply(add())
+    assert len(claim(store, wanted=2, prefetch=1000)) == kv_queue_commands.MAX_BATCH
 
 
 def test_undo_returns_only_the_jobs_of_its_ticket_with_their_attempts():

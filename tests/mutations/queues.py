@@ -5,6 +5,7 @@ from .mutation import in_package
 _SCRIPTED = "tests/workers/test_queues.py"
 _RANDOM = "tests/workers/test_queue_faults.py"
 _ATTEMPTS = "tests/workers/test_attempts.py"
+_PREFETCH = "tests/workers/test_prefetch.py"
 _GOLDEN = "tests/golden/test_queue.py"
 _LOCAL = "tests/recipes/test_queue.py"
 _STORE = "tests/machines/test_kv_queues.py"
@@ -31,7 +32,7 @@ QUEUES = (
     _in_store("a suspect's lease stays short", "kv_queues", "if new_ttl_ms or not", "if not", _ATTEMPTS),
     _in_store("a job kills workers of 0.4 forever", "kv_queues", "if key in index.taken and", "if False and", _GOLDEN),
     _bug("a job kills workers forever", "consumer", "claim.is_suspect and claim.attempt >", "False and 0 >", _SCRIPTED),
-    _bug("a crash is not stored in time", "consumer", "if has_crashed or claim.is_suspect:", "if False:", _ATTEMPTS),
+    _bug("a crash is not stored in time", "consumer", "if must_store:", "if False:", _ATTEMPTS),
     _in_store("a delay is cut short", "kv_queues", "max(delay_ms, MIN_TTL_MS)", "max(delay_ms // 2, MIN_TTL_MS)"),
     _bug(
         "a worker overlooks the end of its lease", "claims", "return self.home.now_s() >= self.until_s", "return False"
@@ -57,7 +58,15 @@ QUEUES = (
         _SCRIPTED,
     ),
     _bug("a failed job counts as done", "consumer", "if problem is None:", "if True:"),
-    _bug("a cancelled claim stays", "consumer", "if taker.claim is not None and", "if False and", _SCRIPTED),
+    _bug("a cancelled claim stays", "consumer", "if taker.claim is not None:", "if False:", _SCRIPTED),
     _bug("a lost claim stays", "consumer", "is_undo = self._open_ticket is not None", "is_undo = False", _SCRIPTED),
     _bug("all processes compete", "consumer", "self._is_standby = True", "pass", _SCRIPTED),
+    _in_store("a prefetch counts as a start", "kv_queues", "if not is_prefetch:", "if True:"),
+    _in_store("any job is prefetched", "kv_queues", "if is_prefetch and not", "if False and not"),
+    _in_store("level 7 prefetches", "kv_queues", " if self._store._is_level_8() else 0", "", _STORE),
+    _bug("a slow job holds others up", "consumer", ", self.prefetched.until_s)", ", math.inf)", _PREFETCH),
+    _bug("a prefetched job begins late", "prefetch", "self._now_s() < self._until_s", "True", _PREFETCH),
+    _bug("slow jobs are prefetched", "consumer", "note_job(claim.took_s)", "note_job(0)", _PREFETCH),
+    _bug("a stop keeps prefetched jobs", "consumer", "grace)\n        self._return_prefetched()", "grace)", _PREFETCH),
+    _bug("a prefetched job is renewed", "consumer", "self._return_prefetched()  # a renewal", "# ", _PREFETCH),
 )

@@ -23,6 +23,9 @@ from tests.service.workload import Step, Workload
 
 PREFIX = b"quorate/queues/q/"
 PRIORITIES = (0, 0, -100, 0, 1, 0, 100)
+JOBS_S = (0, 0.02, 0.3, 1.5)
+SHORT_JOBS_S = (0, 0.001) * 8 + JOBS_S  # with bursts of puts, these make pools prefetch
+BURST = 8
 SEGMENT_BYTES = 32_768  # a sixth is guaranteed to one entry, and a put may include the queue's reserve of 4 KiB
 
 
@@ -81,6 +84,8 @@ class Queues(Workload):
         self._limit = rng.pick((3, 12, 1000))
         self._ttl = rng.pick((0.5, 1, 3))
         self._grace = rng.pick((0, 0.1, 0.6))
+        self._has_bursts = rng.happens(0.3)
+        self._freezes_batch = False  # whether the next process that begins a prefetched job is frozen
         self._numbers = count()
         self._queues = {}
         self._putting = []
@@ -92,6 +97,7 @@ class Queues(Workload):
         self._answers = {}  # the ids that puts with a key have returned, which may be those of other jobs
         self._cancels = {}  # by id: whether a cancellation has succeeded, or None if that is unknown
         self._taken = defaultdict(list)
+        self._claims = defaultdict(dict)  # by id and token: whether the store has made the claim as a prefetch
         self._running = {}
         self._succeeded, self._done = set(), set()  # the tokens of attempts that may have been, or were, marked done
         self._late = set()  # the tokens of attempts that have ended after their lease
@@ -109,7 +115,7 @@ class Queues(Workload):
         self._observe_stop(worker, worker.calls._dispatcher.workforce)
         worker.loop.spawn(partial(self._produce, worker, queue))
         concurrency = self._rng.pick((1, 1, 3))
-        if self._rng.happens(0.5):
+        if self._rng.happens(0.9 if self._has_bursts else 0.5):
             queue.worker(concurrency)(partial(self._work, worker))
         else:
             for _ in range(concurrency):
@@ -133,6 +139,7 @@ class Queues(Workload):
         for worker, _ in self._running.values():
             if worker.is_open and not self.service.plan.is_gentle and self._freezes():
                 worker.freeze()
+        self._freezes_batch = self._has_bursts and not self.service.plan.is_gentle and self._freezes()
 
     def _freezes(self):
         return "pause" in self.service.plan.kinds and self.service.step_rng.strikes("freeze", 0.5)
@@ -175,7 +182,8 @@ class Queues(Workload):
         self.service.seen["results that count after the lease"] += bool(self._late & self._done & set(tokens))
         attempts = [job.attempt for _, job in runs]
         repeats = sum(
-            job.attempt == again.attempt and not worker.is_closing for (worker, job), (_, again) in pairwise(runs)
+            job.attempt == again.attempt and not worker.is_closing and not self._claims[id][job.token]
+            for (worker, job), (_, again) in pairwise(runs)
         )
         if (
             attempts != sorted(attempts)
@@ -184,6 +192,20 @@ class Queues(Workload):
         ):
             raise InvariantError("Q3", f"job {number} had the attempts {attempts}")
         self.service.seen["crashes that used no attempt"] += repeats
+        self._check_prefetches(self._claims[id], [job for _, job in runs])
+
+    def _check_prefetches(self, claims, jobs):
+        """A prefetch that has not begun leaves no trace, and only a job without failures and crashes is prefetched."""
+        unbegun = {token for token, is_prefetch in claims.items() if is_prefetch} - {job.token for job in jobs}
+        for job in jobs:
+            tally = job._keepalive.tally
+            ends = tally.failures + tally.crashes
+            if ends > sum(token < job.token for token in claims.keys() - unbegun):
+                raise InvariantError("Q3", f"{job} has {tally}, so it is blamed for a prefetch")
+            if claims[job.token] and ends:
+                raise InvariantError("Q3", f"{job} was prefetched, although it has {tally}")
+            self.service.seen["prefetched jobs that began"] += claims[job.token]
+        self.service.seen["prefetched jobs that did not begin"] += len(unbegun)
 
     def _check_stop(self, job, changes, end_revision, was_cut_off):
         """By the end of a stop, a job is gone or has its attempt back, unless another claim has come first."""
@@ -223,10 +245,12 @@ class Queues(Workload):
     def _observe_claims(self):
         claim = _Queue._claim
 
-        def observed_claim(queue, key, *arguments):
+        def observed_claim(queue, key, record, worker, ttl_ms, is_prefetch):
             if key.startswith(PREFIX):
                 self._check_priority(dict(queue._store.items()), key)
-            return claim(queue, key, *arguments)
+            claimed = claim(queue, key, record, worker, ttl_ms, is_prefetch)
+            self._claims[record.id.decode()][queue._store.revision] = is_prefetch
+            return claimed
 
         self.service.enter_context(patch.object(_Queue, "_claim", observed_claim))
 
@@ -275,6 +299,8 @@ class Queues(Workload):
 
     async def _produce(self, worker, queue):
         while worker.is_open and not self.service.is_ending:
+            for _ in range(BURST if self._has_bursts and self._rng.happens(0.3) else 0):
+                worker.loop.spawn(partial(self._produce_one, worker, queue))
             await self._produce_one(worker, queue)
             await worker.loop.sleep(0.4 * worker.rng.unit() * len(self.service.workers))
 
@@ -348,10 +374,14 @@ class Queues(Workload):
         self._running[job.token] = worker, job
         try:
             worker.reach("job")
-            await worker.loop.sleep(0 if self.service.is_ending else self._rng.pick((0, 0.02, 0.3, 1.5)))
+            if job._keepalive.is_prefetched and self._freezes_batch and not self.service.is_ending:
+                self._freezes_batch = False
+                worker.freeze(2 * self._ttl)  # others then get the rest of its batch
+            jobs_s = SHORT_JOBS_S if self._has_bursts else JOBS_S
+            await worker.loop.sleep(0 if self.service.is_ending else self._rng.pick(jobs_s))
         finally:
             del self._running[job.token]
-        if self._rng.happens(0.2):
+        if self._rng.happens(0.05 if self._has_bursts else 0.2):
             raise JobFailed
         if job.value % 2 and job.lost:
             return  # it has stopped early; the other jobs never ask
