@@ -54,7 +54,7 @@ class Marks:
         self.slots[crc32(key) % SLOTS] = index
 
     @property
-    def is_shared(self) -> bool:
+    def is_in_place(self) -> bool:
         """Whether the member's next run would find these marks."""
         return True
 
@@ -69,17 +69,26 @@ class FileMarks(Marks):
             super().__init__(mmap.mmap(file.fileno(), SIZE_BYTES))
 
     @property
-    def is_shared(self) -> bool:
+    def is_in_place(self) -> bool:
         with suppress(OSError):
             return os.path.samestat(self._status, self._path.stat())
         return False
 
 
 def find(directory: Path) -> Marks | None:
-    """Return the marks in a data directory, if any process can be using them."""
+    """Return the marks in a data directory, or None if they cannot be mapped."""
     with suppress(OSError, ValueError):
         return FileMarks(directory / PROCESSES / MARKS)
     return None
+
+
+def erase_epoch(directory: Path) -> None:
+    """End the lease of any process that uses the marks in a data directory, or raise `OSError`."""
+    with suppress(FileNotFoundError, NotADirectoryError):
+        descriptor = files.open_file(directory / PROCESSES / MARKS, os.O_WRONLY | files.NO_FOLLOW)
+        with open(descriptor, "wb") as file:
+            file.seek(EPOCH * SLOT_BYTES)
+            file.write(bytes(SLOT_BYTES))
 
 
 def create(directory: Path) -> Marks:

@@ -22,7 +22,6 @@ from quorate.actors.runtime.gevent_actor import MAX_TURN_S, GeventActor, GeventI
 from quorate.actors.runtime.timers import SystemWall
 from quorate.raft.config import Config
 from quorate.raft.driver.actor import Tick
-from quorate.raft.driver.deferred_responses import can_defer
 from quorate.raft.driver.server import SharingActor, TypedActor, server_actor
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.machines.protocols import StateMachine
@@ -170,7 +169,7 @@ class NodeActor(GeventActor, NodeView):
         self._timekeeper = self._raft.timekeeper
         self._raft.shared.on_unreadable = partial(_log_unreadable, id)
         self.on_receive = self._raft.on_receive  # type: ignore[method-assign]
-        self.actor_inbox.may_wait = partial(can_defer, self._node)
+        self.actor_inbox.may_wait = self._raft.can_defer
         self._tenures = Tenures(self._node)
         self._metrics = metrics
         if metrics is not None:
@@ -229,6 +228,11 @@ class NodeActor(GeventActor, NodeView):
         """Say whether the member is about to stop, so that no write should come to wait for its read lease."""
         self._raft.holder.set_leaving(is_leaving)
         self._tick()
+
+    @property
+    def is_term_stored(self) -> bool:
+        """Whether the node's term is on its disk. Until then, its messages wait."""
+        return self._node.outbox.hard_state_is_durable
 
     def require_disks(self, count: int) -> None:
         """Answer no command before this many voters have it, and refuse commands while fewer are present (M24)."""

@@ -188,8 +188,7 @@ def _build(
     supervisor = Supervisor(settings.name, partial(_load_node, settings, ports, site, events, resources))
     node = supervisor.start()
     resources.callback(supervisor.crash_if_running)
-    if marks := ports.directory.marks():
-        marks.epoch = 0  # the last run's read lease must end before this run acknowledges an entry (contract L6)
+    ports.directory.end_read_lease()  # that of the last run, before this one acknowledges an entry (contract L6)
     events.subscribe(supervisor.observe)
     if settings.is_stand_in:
         from .stand_in import check_node

@@ -15,6 +15,7 @@ from quorate.actors.runtime.gevent_actor import describe
 from quorate.actors.supervision.node import NodeActor
 from quorate.actors.supervision.supervisor import Supervisor, hand_over, take_last_snapshots
 from quorate.raft.errors import StorageFailed
+from quorate.raft.members.read_leases import LEASE_MS
 from quorate.transport_zmq.server.client_port import ClientPort
 
 from .diagnostics import Diagnostics
@@ -136,12 +137,19 @@ class MemberRuntime:
         left_s = await hand_over(self.loop, self.supervisor, deadline)
         all_answered = await self.clients.drained(left_s)
         remedy = "" if self.settings.is_temporary else "raise stop-timeout-ms"
+        await self._await_release(deadline)
         await take_last_snapshots(self.loop, [self.supervisor], deadline, remedy)
         if self.actor is not None:
             self.actor.actor_ref.stop(block=False)  # it handles what is in its mailbox first
             await self.loop.wait(self._is_down, None)
         await self.membership.origin.flush()
         return all_answered
+
+    async def _await_release(self, deadline: Deadline) -> None:
+        """Wait until the message has left that tells a new leader not to wait for this member's read lease."""
+        patience = Deadline(min(deadline.left_s, LEASE_MS / 1000))
+        while self.actor is not None and not self.actor.is_term_stored and patience.left_s:
+            await self.loop.sleep(WORKERS_POLL_S)
 
     async def _await_workers(self) -> bool:
         """Let the host's other processes drain before the cluster's last stop; return whether one of them stays."""

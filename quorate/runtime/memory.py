@@ -79,6 +79,10 @@ class MemoryFiles:
     def marks(self) -> Marks | None:
         return self._marks
 
+    def end_read_lease(self) -> None:
+        if self._marks is not None:
+            self._marks.epoch = 0
+
     def new_marks(self) -> Marks:
         self._marks = self._marks or Marks()
         self._marks.slots.cast("B")[:] = bytes(SIZE_BYTES)

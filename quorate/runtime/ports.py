@@ -120,6 +120,9 @@ class Directory(Protocol):
     def marks(self) -> Marks | None:
         """Return the memory that the member shares with the readers of its host, if there is any (contract L6)."""
 
+    def end_read_lease(self) -> None:
+        """Erase the epoch in that memory, if there is any; or raise `OSError`."""
+
     def new_marks(self) -> Marks:
         """Return that memory, blank; or raise `OSError`."""
 

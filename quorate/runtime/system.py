@@ -153,6 +153,11 @@ class DataDirectory:
 
         return marks.find(self._path)
 
+    def end_read_lease(self) -> None:
+        from quorate.actors.storage import marks
+
+        marks.erase_epoch(self._path)
+
     def new_marks(self) -> Marks:
         from quorate.actors.storage import marks
 

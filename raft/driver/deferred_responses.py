@@ -6,7 +6,6 @@ Handling a message late is equivalent to network delay, which every guarantee to
 Boards omit this module.
 """
 
-from ..members.read_leases import LeaseRequest
 from ..messages import AppendAccepted, HeartbeatEcho
 from ..progress import REPLICATE
 
@@ -34,7 +33,6 @@ def can_defer(node: "Node", message: object) -> bool:
         and not node.configuration.witnesses
         and progress.state == REPLICATE
         and node.transfer is None
-        and not getattr(node.extensions.get(LeaseRequest), "held", None)  # no reply waits for this follower
     )
 
 

@@ -19,6 +19,7 @@ from ..node import Node
 from ..quorum import majority
 from .actor import RaftActor
 from .backlog import REVIEW_S, Backlog
+from .deferred_responses import can_defer
 from .machine_reads import RESTORING
 from .ports import Slicer
 from .requests import STALE, Backup, ProposeAll, ReadAll
@@ -129,6 +130,10 @@ class SharingActor(RaftActor):
 
     def _append(self, proposal, now: int) -> None:
         RaftActor._append(self, self._grantor.guard(proposal) if may_touch(proposal.commands) else proposal, now)
+
+    def can_defer(self, message: object) -> bool:
+        """Whether a message can wait for the next batch. A held reply may be waiting for any acknowledgement."""
+        return not self._grantor.held and can_defer(self.node, message)
 
     def begin_marking(self) -> None:
         """Pass each write to the `holder` from now on. Only a host that reads the cache pays for that."""

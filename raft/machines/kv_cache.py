@@ -46,7 +46,9 @@ def may_touch(commands: "Iterable[bytes]") -> bool:
     """Whether it is worth calling `touched_by` for the data of these entries. Every write pays for this."""
     for data in commands:
         at = _PAYLOAD_AT.get(data[0]) if type(data) is bytes and data else None
-        if at and at < len(data) and (data[at] in _NAMES_NO_KEY or EVICTABLE_ROOT in data):
+        if not at or at >= len(data):
+            continue
+        if data[at] in _NAMES_NO_KEY or (EVICTABLE_ROOT in data and (PREFIXES[0] in data or PREFIXES[1] in data)):
             return True
     return False
 
@@ -72,10 +74,11 @@ def _reaches_cache(command: bytes, store: "KeyValue") -> bool:
     if command[0] == DELETE_RANGE:
         start, end, _ = kv_ranges.decode(command)
         return any((start < each or start.startswith(each)) and (end is None or end > each) for each in PREFIXES)
-    # A key whose lease is of another kind is never read locally, so locks do not wait. An unknown lease may be new, or
-    # this may be the retry of a command that has revoked it.
-    lease = store._leases.by_id.get(kv_leases.decode(command))
-    return lease is None or lease.kind == kv_leases.EXEMPT
+    id = kv_leases.decode(command)
+    lease = store._leases.by_id.get(id)
+    if lease is None:  # it may be new, or this may be the retry of the command that has revoked it
+        return id > store._leases.last or command[0] == REVOKE
+    return lease.kind == kv_leases.EXEMPT  # a key with another kind is never read locally, so locks do not wait
 
 
 def _written_keys(command: bytes) -> "list[bytes]":

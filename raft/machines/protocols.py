@@ -477,7 +477,7 @@ class Marks(Protocol):
     everything: int
 
     @property
-    def is_shared(self) -> bool:
+    def is_in_place(self) -> bool:
         """Whether the member's next run would find these marks."""
 
     def mark(self, key: bytes, index: int) -> None:

@@ -10,7 +10,7 @@ time starts again from the last entry. So has each run of the member: whoever st
 
 from ..entries import COMMAND
 from ..machines.kv_cache import ANY_KEY, may_touch, touched_by
-from .read_leases import NO_EPOCH, RENEW_MS, LeaseGrant, LeaseRelease, LeaseRequest, are_on
+from .read_leases import NO_EPOCH, RENEW_MS, LeaseGrant, LeaseRelease, LeaseRequest, may_use_leases
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,7 +69,8 @@ class LeaseHolder:
         self._granted: "list[ReadLease]" = []  # later ones, whose index has yet to be applied
         self._wanted_ms = 0  # until when
         self._ask_ms = 0
-        self._released_term: "int | None" = None  # while the member is leaving: the last whose leader was told so
+        self._is_leaving = False
+        self._released_term = 0  # the last whose leader was told so
         node.extensions[LeaseGrant] = self
 
     def use(self, marks: "Marks | None") -> None:
@@ -86,7 +87,8 @@ class LeaseHolder:
 
     def set_leaving(self, is_leaving: bool) -> None:
         """Say whether the member is about to stop. If so, it gives its lease up, and takes no other."""
-        self._released_term = 0 if is_leaving else None
+        self._is_leaving = is_leaving
+        self._released_term = 0
         self.is_active = True
 
     # Marks
@@ -123,7 +125,7 @@ class LeaseHolder:
     def advance(self, now: int) -> "int | None":
         """Renew or release the lease if that is due, and return when it is next."""
         node = self._node
-        if self._released_term is not None:
+        if self._is_leaving:
             self._release()
             return None
         if now >= self._wanted_ms or self.marks is None:
@@ -132,7 +134,7 @@ class LeaseHolder:
             self._revoke()
         if now < self._ask_ms:
             return self._ask_ms
-        if node.role.leader is None or node.snapshots.installing is not None or not are_on(node):
+        if node.role.leader is None or node.snapshots.installing is not None or not may_use_leases(node):
             return None  # it takes a batch to change that
         # Entries from before an epoch have no marks. And a mark must not wait for an index that has been overwritten.
         if not self._epoch or self.marks.everything > node.log.last_index:
@@ -154,7 +156,7 @@ class LeaseHolder:
         epoch = self._epoch
         self._revoke()
         leader = node.role.leader
-        if leader is not None and leader != node.id and self._released_term != node.term and are_on(node):
+        if leader is not None and leader != node.id and self._released_term != node.term and may_use_leases(node):
             self._released_term = node.term
             node.outbox.send_in_term(leader, LeaseRelease(node.id, node.term, epoch))
 

@@ -101,7 +101,7 @@ class _Grants:
     def __init__(self, leader: "Leader", now: int) -> None:
         self.leader = leader
         self.until_ms: "dict[tuple[str, int, int], int]" = {}
-        self._owed: "dict[str, int]" = {}  # the commit index at each member's last request
+        self._owed: "dict[str, tuple[int, int]]" = {}  # the commit index and the time at each member's last request
         node = leader.node
         configuration = node.configuration
         if configuration.feature_level >= READ_LEASE_LEVEL:  # or that level was never committed
@@ -123,7 +123,7 @@ class _Grants:
         if node.config.heartbeat_interval_ms > RENEW_MS:
             leader.beat(now)  # for the next request
         duration_ms = LEASE_MS - self._unconfirmed_ms(now)
-        if duration_ms <= 0 or not (self._is_settled(member) and self._keeps_up(member)):
+        if duration_ms <= 0 or not (self._is_settled(member) and self._keeps_up(member, now)):
             return None
         if member != node.id:  # which marks an entry long before it is committed
             holder = self.holder(member, request.epoch)
@@ -149,12 +149,12 @@ class _Grants:
         identity = self.holder(member, NO_EPOCH)[:2]
         return all(identity in _identities(each) for each in log.configurations.since(log.commit_index))
 
-    def _keeps_up(self, member: str) -> bool:
+    def _keeps_up(self, member: str, now: int) -> bool:
         """Whether a member has all that was committed at its last request. One that lags would delay every write."""
         commit_index = self.leader.node.log.commit_index
-        owed = self._owed.get(member, commit_index)
-        self._owed[member] = commit_index
-        return self.leader.match_of(member) >= owed
+        owed, asked_ms = self._owed.get(member, (commit_index, now))
+        self._owed[member] = commit_index, now
+        return self.leader.match_of(member) >= (owed if now - asked_ms < LEASE_MS else commit_index)
 
     def _forget_ended(self, now: int) -> None:
         for holder in sorted(self.until_ms):
@@ -236,7 +236,7 @@ class _CacheProposal:
                 first = end
 
 
-def are_on(node: "Node") -> bool:
+def may_use_leases(node: "Node") -> bool:
     """Whether a member may grant or take a lease. An earlier release would hold no replies."""
     is_serving = not (node.is_held() or node.yield_reason or node.identity.removal.is_removed)
     return is_serving and node.features.level >= READ_LEASE_LEVEL
@@ -303,7 +303,7 @@ class LeaseGrantor:
     def grant(self, request: LeaseRequest) -> "LeaseGrant | None":
         """Answer a request of a follower, or of this member's own host."""
         self.follow_role()
-        if self._grants is None or not (self._grants.leader.is_serving and are_on(self._node)):
+        if self._grants is None or not (self._grants.leader.is_serving and may_use_leases(self._node)):
             return None
         return self._grants.grant(request, self.now_ms())
 

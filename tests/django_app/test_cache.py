@@ -12,6 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 from quorate import Member, MemberClosed, OutOfBounds, ReadFailed, Unavailable
 from quorate.actors.runtime import background
+from quorate.actors.storage import marks
 from quorate.django.cache import Cache, backend
 from quorate.raft.driver.log_timer import LogTimer
 from tests.member.members import create, running, runtime_of
@@ -218,12 +219,46 @@ def is_local(cache, key):
     return False
 
 
+@pytest.mark.contract("L6")
+def test_lease_moves_to_a_new_file_if_its_own_is_deleted(tmp_path, monkeypatch):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        monkeypatch.setattr(backend, "get_member", lambda: member)
+        cache = new_cache()
+        until(lambda: is_local(cache, "key"))
+        old = marks.find(tmp_path)
+        assert old.epoch
+
+        (tmp_path / "processes" / "marks").unlink()
+
+        until(lambda: not old.epoch)
+        until(lambda: is_local(cache, "key"))
+        marks.erase_epoch(tmp_path)  # as the member's next run would
+        assert not is_local(cache, "key")
+    assert not (tmp_path / "processes").exists()
+
+
+def test_reads_ask_the_cluster_while_the_directory_cannot_share_memory(tmp_path, monkeypatch, caplog):
+    with Member(dev=True, data_dir=tmp_path) as member:
+        monkeypatch.setattr(backend, "get_member", lambda: member)
+        obstacle = tmp_path / "processes" / "marks"
+        obstacle.mkdir()
+        cache = new_cache()
+        cache.set("key", "value")
+
+        until(lambda: cache.get("key") == "value" and "free some space" in caplog.text)
+        assert not is_local(cache, "key")
+
+        obstacle.rmdir()
+        until(lambda: is_local(cache, "key"))
+
+
 def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp_path, monkeypatch):
     with running(create(tmp_path, 2)) as (member, other):
         monkeypatch.setattr(backend, "get_member", lambda: member)
         new_cache().set_many({"key": "value", SESSION: {"user": 1}})
         cache = new_cache(LOCAL_READS=True, CALL_TIMEOUT=0.1)
         until(lambda: is_local(cache, "key"))
+        member.put("other", "value", timeout=T)  # the copy must follow entries that do not concern it, too
         other.close()
         until(lambda: not is_local(new_cache(), "key"))
 

@@ -85,6 +85,8 @@ class LocalCache(Receiver):
         slots = copy.slots
         is_marked = index < slots[crc32(key) % SLOTS] or index < slots[EVERYTHING]
         if now >= until_ms or slots[EPOCH] != epoch:
+            if not max_staleness_s:
+                raise ReadFailed("the host has no read lease")
             return self._read_stale(key, max_staleness_s)
         if is_marked:
             raise ReadFailed("the key is being written")
@@ -108,7 +110,7 @@ class LocalCache(Receiver):
         applied_index = max(node.applied_index, process.attachment.node.applied_index, 1)
         copy = self._copy
         if not is_recent or copy.index < applied_index or node.is_removed or node.yield_reason:
-            raise ReadFailed("the host has no read lease")
+            raise ReadFailed("the copy is out of date")
         row = copy.rows.get(key)
         return None if row is None else row[0][:-8]
 
@@ -128,7 +130,7 @@ class LocalCache(Receiver):
         if owner is None:
             process.attachment.want_cache()
         elif not process.is_over and (host := owner.want_cache()) and self._feed is None:
-            self._feed = host.new_feed(self._take_news)
+            self._feed = host.new_feed(self._take_news, is_own=True)
             self._take_news()
 
     def on_new_owner(self) -> None:

@@ -28,7 +28,10 @@ MESSAGE_KEYS = 512
 MESSAGE_BYTES = 1 << 17
 MAX_UNSENT_KEYS = 100_000  # a process that is further behind starts again
 
-_NO_MARKS = "member {}: cache reads ask the cluster, which is slower, because its directory cannot share memory: {}"
+_NO_MARKS = (
+    "member {}: cache reads ask the cluster, which is slower, because a file in the data directory cannot be shared as "
+    "memory: {}; free some space there, or use a local disk"
+)
 
 
 class HostCache:
@@ -45,20 +48,31 @@ class HostCache:
         self.feeds: list[CacheFeed] = []
         self._directory = runtime.ports.directory
         self._holder = self.node.hold_read_lease()
-        self._share_marks()
+        self._problem = ""  # that was logged last
         self.node.signals.batch.add(self._after_batch)
 
-    def new_feed(self, wake: Callable[[], object]) -> CacheFeed:
+    def new_feed(self, wake: Callable[[], object], *, is_own: bool = False) -> CacheFeed:
         """Begin a copy; see `CacheFeed`."""
-        self.feeds.append(CacheFeed(self, wake))
+        self.feeds.append(CacheFeed(self, wake, is_own))
         return self.feeds[-1]
 
+    def want(self) -> None:
+        """Keep the read lease for a while."""
+        if self._holder.marks is None:
+            self._share_marks()
+        self.node.want_read_lease()
+
     def _share_marks(self) -> None:
+        self._holder.use(None)
         try:
             self._holder.use(self._directory.new_marks())
         except OSError as error:
-            logger.warning(_NO_MARKS, self.node.id, error)
-            self._holder.use(None)
+            if str(error) != self._problem:
+                self._problem = str(error)
+                logger.warning(_NO_MARKS, self.node.id, error)
+            return
+        for feed in self.feeds:
+            feed.restart()
 
     def _on_change(self, key: bytes) -> None:
         for feed in self.feeds:
@@ -67,16 +81,19 @@ class HostCache:
     def _after_batch(self) -> None:
         lease = self._holder.current()
         marks = self._holder.marks
-        if lease is not self.lease and marks is not None and not marks.is_shared:
+        if lease is not self.lease and marks is not None and not marks.is_in_place:
             lease = None  # somebody has deleted the file, so the member's next run could not end a lease
             self._share_marks()
-            for feed in self.feeds:
-                feed.restart()
         self.lease = lease
-        # Other entries than the cache's wake no process, or every write would pay for that.
-        awaited_index = min(self._holder.last_mark, self.node.applied_index)
+        applied_index = self.node.applied_index
+        marked_index = min(self._holder.last_mark, applied_index)
         for feed in self.feeds:
-            if feed.index < awaited_index or feed.lease is not lease or feed.is_behind:
+            # Other entries than the cache's wake no other process, or every write would pay for that.
+            if (
+                feed.index < (applied_index if feed.is_own else marked_index)
+                or feed.lease is not lease
+                or feed.is_behind
+            ):
                 feed.wake()
 
 
@@ -85,13 +102,15 @@ class CacheFeed:
 
     Args:
         wake: called after a batch if the copy may be waiting for `next_messages`.
+        is_own: whether the copy is in this process.
 
     Attributes:
         index, lease: as the copy has been sent them.
     """
 
-    def __init__(self, host: HostCache, wake: Callable[[], object]) -> None:
+    def __init__(self, host: HostCache, wake: Callable[[], object], is_own: bool) -> None:
         self.wake = wake
+        self.is_own = is_own
         self.index = 0
         self.lease: ReadLease | None = None
         self._host = host

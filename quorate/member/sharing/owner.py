@@ -170,7 +170,8 @@ class Owner:
             from .cache_feed import HostCache  # only Django reads the cache
 
             self._cache = HostCache(self.runtime, store)
-        self.node.want_read_lease()
+        if self._cache is not None:
+            self._cache.want()
         return self._cache
 
     def accept(self, pipe: Pipe) -> None:
