@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import time
 from contextlib import ExitStack, closing, suppress
 from dataclasses import asdict
@@ -98,5 +99,5 @@ class Servers:
 
 
 def _kill_with_children(host: hosts.Host) -> None:
-    if host.returncode is None:
+    if sys.platform != "win32" and host.returncode is None:
         os.killpg(host.pid, signal.SIGKILL)

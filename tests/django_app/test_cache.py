@@ -214,7 +214,7 @@ def test_expired_key_is_gone_before_the_leader_has_logged_that(member, monkeypat
 
 def is_local(cache, key):
     with suppress(ReadFailed):
-        cache._read_here(key, None)
+        cache._read_here(cache._copy(), key, None)
         return True
     return False
 

@@ -27,6 +27,7 @@ from .options import Options, Reads, parse_options
 if TYPE_CHECKING:
     from quorate.client.store.calls import AsyncKeyValueCalls
     from quorate.member.fail_fast import FailFastCalls
+    from quorate.member.sharing.cache_copy import LocalCache
 
 # Keys expire only through the log, so without a bound, a member that is cut off would serve them for ever.
 MAX_STALENESS_S = 5.0  # longer than an election, during which nothing changes anyway
@@ -114,14 +115,14 @@ class Cache(BaseCache):
 
     def _read(self, key: Any, version: int | None) -> bytes | None:
         try:
-            return self._read_here(key, version)
+            return self._read_here(self._copy(), key, version)
         except QuorateError:
             pass  # outside the handler, so that this is not shown as the cause of an outage
         return run(self._ask(_blocking(), key, version))
 
     async def _aread(self, key: Any, version: int | None) -> bytes | None:
         with suppress(QuorateError):
-            return self._read_here(key, version)
+            return self._read_here(self._copy(), key, version)
         return await self._ask(await _awaitable(), key, version)
 
     async def _ask(self, calls: AsyncKeyValueCalls, key: Any, version: int | None) -> bytes | None:
@@ -143,26 +144,32 @@ class Cache(BaseCache):
 
     def _read_many_here(self, keys: Iterable[Any], version: int | None) -> tuple[dict[Any, bytes | None], list[Any]]:
         """Return the values in the order of the keys, with None so far for those that follow, to be asked for."""
-        found: dict[Any, bytes | None] = {}
+        found: dict[Any, bytes | None] = dict.fromkeys(keys)
+        try:
+            copy = self._copy()
+        except QuorateError:
+            return found, list(found)
         remote = []
-        for key in keys:
+        for key in found:
             try:
-                found[key] = self._read_here(key, version)
-            except QuorateError:
-                found[key] = None
+                found[key] = self._read_here(copy, key, version)
+            except ReadFailed:
                 remote.append(key)
         return found, remote
 
-    def _read_here(self, key: Any, version: int | None) -> bytes | None:
-        """Read a key from this process's copy of the cache, or raise if the cluster must be asked. This never waits."""
-        reads = self.options.reads
+    def _copy(self) -> LocalCache:
+        """Return this process's copy of the cache, or raise if it has none. This never waits."""
         member = get_member()
-        if reads is Reads.CLUSTER or not member._lifecycle.is_open:  # the first use would block an event loop
+        if self.options.reads is Reads.CLUSTER or not member._lifecycle.is_open:  # a first use blocks an event loop
             raise ReadFailed("this process keeps no copy of the cache")
+        return member._state.cache()
+
+    def _read_here(self, copy: LocalCache, key: Any, version: int | None) -> bytes | None:
+        """Read a key from the copy, or raise `ReadFailed` if the cluster must be asked."""
         name = self._key(key, version)
         if name.startswith(self._session_root):  # a login or a logout must take effect on all hosts at once
-            return member._state.cache().read(name, sessions.is_only_copy(key))
-        return member._state.cache().read(name, False, MAX_STALENESS_S if reads is Reads.STALE else 0.0)
+            return copy.read(name, sessions.is_only_copy(key))
+        return copy.read(name, False, MAX_STALENESS_S if self.options.reads is Reads.STALE else 0.0)
 
     # Writes
 
