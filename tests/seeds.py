@@ -32,6 +32,7 @@ MIXES = (
     ("floods", ""),
     ("workers clients", "calls leases"),
     ("standins", ""),
+    ("cache", ""),
 )
 TYPED_MIXES = ("deploys", "releases", "workers rentals", "deploys", "workers releases", "workers rentals apps")
 TYPED_STRIDE = 40  # any 40 consecutive cluster runs have each focus, and so some with a typed machine

@@ -9,6 +9,7 @@ import sys
 from collections import Counter
 
 from quorate.transport_sim.world.rng import RandomSource
+from tests.cache_reads.cache import Cache
 from tests.deploys.deploys import Deploys
 from tests.deploys.rollouts import Releases
 from tests.deploys.stand_ins import StandIns
@@ -51,6 +52,7 @@ WORKLOADS = {
         Rentals,
         Floods,
         StandIns,
+        Cache,
     )
 }
 
@@ -63,6 +65,8 @@ def simulation(seed, *workloads):
     if Floods in workloads:
         nodes = rng.pick((1,) * 6 + (3,) * 7 + (2, 4, 5))
         return ServiceRun(seed, nodes, seconds=rng.between(1, 3), workloads=workloads)
+    if Cache in workloads:
+        return ServiceRun(seed, rng.pick((1, 2, 4, 5) + (3,) * 8), seconds=rng.pick((1, 1.5)), workloads=workloads)
     if Bucket in workloads:
         return ServiceRun(seed, rng.pick((1,) * 8 + (3,) * 16 + (5,)), seconds=1, workloads=workloads)
     if Replicas in workloads:

@@ -16,7 +16,12 @@ def _bug(name, file, before, after):
 FLOODS = (
     # Eviction takes only what may be lost.
     _bug("pages evict a lock", _EVICTION, "elif group.kind == _CACHE:", "elif False:"),
-    _bug("a read is no use of a session", "quorate/client/store/updates", "if wants_use:", "if False:"),
+    _bug(
+        "a read is no use of a session",
+        "quorate/client/store/updates",
+        "elif wants_use and reports_use:",
+        "elif False:",
+    ),
     _bug("sessions in use go first", _EVICTION, "            lane = _UNUSED\n", "            pass\n"),
     _bug("limits are evicted", _EVICTION, "if name == _LIMITS and self._knows_kinds:", "if False:"),
     _bug(

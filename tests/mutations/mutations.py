@@ -33,6 +33,7 @@ from .payloads import PAYLOADS
 from .progress import PROGRESS
 from .queues import QUEUES
 from .races import RACES
+from .read_leases import READ_LEASES
 from .replicas import REPLICAS
 from .reports import REPORTS
 from .restored import RESTORED
@@ -442,6 +443,7 @@ MUTATIONS = (
     *QUEUES,
     *PAYLOADS,
     *FLOODS,
+    *READ_LEASES,
     *SCHEDULES,
     *TYPED_MACHINES,
     *TRANSACTIONS,

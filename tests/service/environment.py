@@ -38,7 +38,8 @@ class Plan:
         machine: the first release of the state machine; None for one that only records its commands.
         join, remove_absent_after_ms: as in `Member`.
         config: the fields of the nodes' `Config`.
-        storage, min_segment_bytes, programs, compare_ms, busy, slow_restores, sliced_work, long_work: as in `Setting`.
+        storage, min_segment_bytes, programs, drifts_ppm, compare_ms: as in `Setting`.
+        busy, slow_restores, sliced_work, long_work: likewise.
         pauses: the typical times between two steps, in election timeouts.
         poll_s: how often a wait looks at its condition.
         is_gentle: whether faults are so mild that no patient call may fail, and no lease be lost.
@@ -61,6 +62,7 @@ class Plan:
     storage: str = MODEL
     min_segment_bytes: int = 0
     programs: Mapping[str, int] = field(default_factory=dict)
+    drifts_ppm: Mapping[str, int] = field(default_factory=dict)
     compare_ms: int = 0
     busy: float = 0.0
     slow_restores: float = 0.0
@@ -140,6 +142,7 @@ class Environment:
             sliced_work=plan.sliced_work,
             long_work=plan.long_work,
             programs=plan.programs,
+            drifts_ppm=plan.drifts_ppm,
             application=self.releases,
             compare_ms=plan.compare_ms,
             may_bootstrap=True,

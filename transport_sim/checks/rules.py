@@ -17,6 +17,7 @@ from quorate.raft import messages as wire
 from quorate.raft.driver.actor import DownloadChecked, Persisted, Tick
 from quorate.raft.driver.requests import ProposeAll, TransferLeadership
 from quorate.raft.members.leader_loss import MemberDown
+from quorate.raft.members.read_leases import LeaseRequest
 from quorate.raft.members.removal import NOT_MEMBER_LEVEL
 from quorate.raft.node import Node
 from quorate.raft.progress import Progress
@@ -277,7 +278,7 @@ class Rules:
             self._leader.batch_ended()
         elif self._owes_handover:
             step.require(False, "L3", "resigns without asking a successor to take over")
-        elif self._proposals:
+        elif self._proposals and self._proposals > _held_replies(node):
             step.require(False, "C2", "has lost its leadership, and keeps {} proposers waiting", self._proposals)
         is_writing = node.log.writes.done < node.log.writes.issued
         if not is_writing:
@@ -294,3 +295,8 @@ class Rules:
         for (receiver, kind), promise in step.owed.items():
             may_wait = is_writing and (kind is not wire.HeartbeatEcho or self._durable_term < node.term)
             step.require(may_wait, promise, "does not send {} the {.__name__} that is due", receiver, kind)
+
+
+def _held_replies(node: Node) -> int:
+    """Return how many committed commands wait for read leases, which outlast the term that has granted them (L6)."""
+    return sum(len(reply._answers) for reply in getattr(node.extensions.get(LeaseRequest), "held", ()))

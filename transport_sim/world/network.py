@@ -31,6 +31,10 @@ REMEMBERED = 32
 _REPLICATION = frozenset({Append, AppendAccepted, AppendRejected})
 
 
+def _subclasses(base: type[Message]) -> set[type[Message]]:
+    return {each for child in base.__subclasses__() for each in (child, *_subclasses(child))}
+
+
 class Packet(NamedTuple):
     """A message in flight, with its number in the trace and its destination address."""
 
@@ -234,7 +238,7 @@ class Network:
 
     def disturb(self, kind: str, links: Collection[tuple[str, str]], duration_us: int) -> None:
         """Subject all messages on some links to one kind of `Hold` for a while."""
-        hold = self.hold(links, Message.__subclasses__())
+        hold = self.hold(links, _subclasses(Message))
         hold.kind = kind
         self._scheduler.after(duration_us, self.release, hold)
 
