@@ -25,7 +25,7 @@ from tests.workers.scripts import result
 
 from .history import KEYS, PAGE_KEYS, SESSION_KEYS, History
 from .holds import LEASE_MS, Holds
-from .programs import LEASE_LEVEL, TIMEOUT_S, Readers, Writers
+from .programs import LEASE_LEVEL, OUTAGE_TTL_S, TIMEOUT_S, Readers, Writers
 
 LEASE_S = LEASE_MS / 1000
 READ_S = 0.03  # the mean time between two reads of a process, besides those that follow a write or an expiry
@@ -102,8 +102,8 @@ class Cache(Workload):
         self._write_repeatedly()
 
     def begin(self, worker):
-        """Most processes read at once. Until the first one does, their owner marks nothing."""
-        delay_s = worker.rng.pick((0, 0, 0, 0.1, 0.5))
+        """Until one of its processes reads, an owner marks nothing. That matters after a takeover."""
+        delay_s = worker.rng.pick((0, LEASE_S, LEASE_S) if worker.site.launches > 1 else (0, 0, 0, 0.1))
         worker.loop.call_later(delay_s, partial(self._readers.add, worker))
 
     def after_batch(self, site):
@@ -124,10 +124,11 @@ class Cache(Workload):
         if not self.service.is_ending:
             self._after(2 * READ_S * self._own_rng.unit(), self._read_repeatedly)
 
-    def _read_at_expiry(self, key, ttl):
-        for at_s in (ttl.first_s - 1e-5, ttl.last_s + 1e-5):
-            if at_s < self.service.now_s() + 1:
-                self._after(at_s - self.service.now_s(), self._readers.read_everywhere, key)
+    def _read_at_expiry(self, key, at_s):
+        left_s = at_s - self.service.now_s()
+        if 0 < left_s < 2:
+            for offset_s in (-1e-5, 1e-5):
+                self._after(left_s + offset_s, self._readers.read_everywhere, key)
 
     def _write_repeatedly(self):
         if not self.service.is_ending:
@@ -163,7 +164,7 @@ class Cache(Workload):
         steps += [Step("pause", self._freeze), Step("worst-moment", self._trap)]
         steps += [Step("rolling-restart", take) for take in (self._replace_worker, self._stop_gracefully)]
         steps += [Step("rolling-restart", self._upgrade)] * 10 * (not self._has_leases())
-        steps += [Step("latency", self._use_sessions)]
+        steps += [Step("latency", self._use_sessions), Step("latency", self._change_ttl_by_id)]
         if len(self.service.deployed) == 1:
             return steps
         cuts = self._isolate_reader, self._isolate_reader, self._partition, self._depose, self._depose, self._lag
@@ -190,16 +191,18 @@ class Cache(Workload):
 
     # Faults of processes
 
-    def _kill_owner(self):
+    def _kill_owner(self, site=None):
         """Its workers keep their lease while the next owner acknowledges entries. Their loops may not even notice."""
-        site = self._site()
-        owner = site.holder
-        if owner is None:
+        site = site or self._site()
+        if len(site.workers) < 2 and (worker := site.start()).is_open:
+            self._readers.add(worker)
+            self.service.run(LEASE_S / 3)
+        if site.holder is None:
             return
         for worker in site.workers:
-            if worker is not owner and self._rng.happens(0.6):
+            if worker is not site.holder and self._rng.happens(0.8):
                 self._freeze_worker(worker)
-        owner.kill()
+        site.holder.kill()
         self.service.run(0)
         site.start()
         self._keep_writing(LEASE_S / 2, 0.04)
@@ -208,14 +211,19 @@ class Cache(Workload):
         self._site().lose_power()
 
     def _stop_all(self):
-        """Let TTLs end in a downtime, which only the wall clocks can tell."""
+        """Let a TTL end during or after a downtime, which only the wall clocks can tell."""
         service = self.service
+        expiry_s = service.now_s() + OUTAGE_TTL_S
+        self._write_at_leader(self._writers.set_for_an_outage)
+        service.run(0.03)
         for site in service.deployed_sites:
             site.lose_power()
-        service.run(self._rng.pick((0.05, 1, 2)))
+        service.run(self._rng.pick((0.1, 0.3, 2)))
         service.settle()
-        for key in KEYS:
-            self._readers.read_everywhere(key)
+        if service.now_s() < expiry_s and (follower := self._follower()):
+            service.run(max(0, expiry_s - 0.02 - service.now_s()))
+            self._isolate(follower, LEASE_S)  # from the entry that removes the key
+            service.run(LEASE_S)
 
     def _freeze(self):
         site = self._site()
@@ -247,6 +255,13 @@ class Cache(Workload):
         programs.replace_all(dict.fromkeys(self.service.deployed, LEASE_LEVEL))
         site.deploy()
         self.service.seen["upgrades to leases"] += 1
+
+    def _change_ttl_by_id(self):
+        """These commands name no key, so only their leases tell what they change."""
+        self._write_at_leader(self._writers.set_for_an_outage)
+        for _ in range(2):
+            self.service.run(0.03)
+            self._write_at_leader(self._writers.end_or_renew_lease)
 
     # Faults of the network
 
@@ -284,10 +299,14 @@ class Cache(Workload):
         leader = self._leader()
         if leader is None:
             return
-        self._isolate(leader, 2.5 * LEASE_S)
-        for site in self.service.deployed_sites:
-            if site is not leader:
-                site.host.report_peer_down(leader.host.id)
+        others = [site.host for site in self.service.deployed_sites if site is not leader]
+        if self._rng.happens(0.6):
+            self._cut({(host.id, leader.host.id) for host in others}, 2.5 * LEASE_S)
+            leader.host.transfer(None, _ignore)
+        else:
+            self._isolate(leader, 2.5 * LEASE_S)
+            for host in others:
+                host.report_peer_down(leader.host.id)
         self._write_at_next_leader(leader)
         self.service.run(1.2 * LEASE_S)
 
@@ -318,6 +337,8 @@ class Cache(Workload):
         if follower is None:
             return
         self._hold({(leader.host.id, follower.host.id)}, [Append], 0.04, "drop")
+        follower.host.restoring_us = self._rng.pick((None, 50_000))
+        self._after(LEASE_S, setattr, follower.host, "restoring_us", None)
         for _ in range(3):
             self._write_at_leader()
         self.service.run(0.015)
@@ -331,10 +352,10 @@ class Cache(Workload):
         leader, follower = self._leader(), self._follower()
         if follower is None:
             return
-        self._hold({(follower.host.id, leader.host.id)}, [LeaseRequest], 1.2 * LEASE_S, "drop")
-        self._hold({(leader.host.id, follower.host.id)}, [Append], 2 * LEASE_S)
-        self._write_at_leader(self._writers.set_many)
-        self.service.run(2 * LEASE_S)
+        for seconds in (1.7 * LEASE_S, LEASE_S / 2):  # the first lag ends its lease, and it catches up in between
+            self._hold({(leader.host.id, follower.host.id)}, [Append], seconds)
+            self._write_at_leader(self._writers.set_many)
+            self.service.run(seconds + 0.01)
 
     # Changes of the membership
 
@@ -364,14 +385,8 @@ class Cache(Workload):
         self._calm_down()
         if len(self._leader().host.node.configuration.voters) > 2:
             site.loses_disk = True
-            self._kill_owner_of(site)
-            self._keep_writing(LEASE_S / 2)
+            self._kill_owner(site)
             self.service.settle()
-
-    def _kill_owner_of(self, site):
-        site.holder.kill()
-        self.service.run(0)
-        site.start()
 
     def _change(self, site, part):
         outcome = []

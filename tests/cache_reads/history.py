@@ -32,8 +32,7 @@ class Ttl(NamedTuple):
         lease, until_ms: its id, and its end in log time.
         is_granted: whether that lease came from `grant`.
         first_s, last_s: it ends between these times, unless an election follows. Log time then stalls.
-        real_s: when it ends at the latest by a perfect clock.
-        spreads: how many `TIME` entries precede it.
+        deadline_ms: its end by the store's wall clock, which later terms go by (C15).
     """
 
     lease: int
@@ -41,9 +40,8 @@ class Ttl(NamedTuple):
     is_granted: bool
     first_s: float
     last_s: float
-    real_s: float
     term: int
-    spreads: int
+    deadline_ms: int
 
 
 class Version(NamedTuple):
@@ -79,7 +77,7 @@ class History:
     Args:
         drift: the most by which a clock's rate is wrong, from 0 to 1.
         skew_s: the most by which two wall clocks differ.
-        on_ttl: called with a key and each TTL that it gets.
+        on_expiry: called with a key and each time at which the verdict on its value changes.
 
     Attributes:
         store: has applied all committed entries.
@@ -88,7 +86,7 @@ class History:
         finished: by key, the entry of the latest write that has returned to its caller.
     """
 
-    def __init__(self, service, drift, skew_s, on_ttl):
+    def __init__(self, service, drift, skew_s, on_expiry):
         model = service.cluster.sessions
         self.store = model._machine.store
         self.finished = dict.fromkeys(KEYS, 0)
@@ -97,13 +95,13 @@ class History:
         self._now_s = service.now_s
         self._drift = drift
         self._wall_error_s = skew_s + 2 * (TOLERANCE_S + drift * POLL_TIMEOUTS * service.timeout_s) + ROUNDING_S
-        self._on_ttl = on_ttl
+        self._on_expiry = on_expiry
         self._index = 0
         self._term = 0
         self._versions = {key: [Version(0, -math.inf, None, None)] for key in KEYS}
         self._indexes = defaultdict(list)  # by command
         self._unfinished = defaultdict(list)  # the writes by command, including those that have failed
-        self._spreads_s = []  # between the bounds in each `TIME` entry
+        self._times = []  # of each `TIME` entry: its term, when it was committed, and the wall time that had passed
         self._replay = model.read
         model.read = self._on_commit
         service.cluster.turn_checks.append(self._note_commit_index)
@@ -146,8 +144,10 @@ class History:
         answer = self._replay(entry, level)
         self._index = entry.index
         if entry.data[:1] == bytes([TIME]):
-            clock = self.store._leases
-            self._spreads_s.append((clock.latest_ms - clock.earliest_ms) / 1000)
+            self._times.append((entry.term, self._now_s(), entry.stamp_ms + self.store._leases.earliest_ms))
+            for key in KEYS:
+                if (ttl := self.latest(key).ttl) and not ttl.is_granted:
+                    self._on_expiry(key, self._end_s(ttl))
         command = command_in(entry.data)
         self._indexes[command].append(entry.index)
         for key in KEYS:
@@ -158,7 +158,8 @@ class History:
             if value != latest.value or ttl is not latest.ttl:
                 self._versions[key].append(Version(entry.index, self._now_s(), value, ttl))
             if ttl is not None and ttl is not latest.ttl:
-                self._on_ttl(key, ttl)
+                self._on_expiry(key, ttl.first_s)
+                self._on_expiry(key, ttl.last_s)
         return answer
 
     def _ttl_of(self, key, entry, command):
@@ -172,11 +173,11 @@ class History:
             if known is not None and (known.lease, known.until_ms) == (id, lease.until_ms):
                 return known
         if lease.kind != kv_leases.EXEMPT:  # no local read may return it, so its times do not matter
-            return Ttl(id, lease.until_ms, True, math.inf, math.inf, math.inf, entry.term, 0)
+            return Ttl(id, lease.until_ms, True, math.inf, math.inf, entry.term, 0)
         ttl_s = lease.ttl_ms / 1000
         first_s = min(write.began_s for write in self._unfinished[command]) + ttl_s / (1 + self._drift) - ROUNDING_S
         last_s = self._now_s() + ttl_s / (1 - self._drift) + ROUNDING_S
-        return Ttl(id, lease.until_ms, False, first_s, last_s, self._now_s() + ttl_s, entry.term, len(self._spreads_s))
+        return Ttl(id, lease.until_ms, False, first_s, last_s, entry.term, lease.until_ms + lease.lead_ms)
 
     # Reads
 
@@ -199,7 +200,7 @@ class History:
             self._check_miss(reader, key, versions, self._now_s() + self._wall_error_s)
             return
         found = self._check_seen(reader, key, value, versions)
-        if self._spreads_s:  # below level 8, a query sees a key until the entry that expires it
+        if self._times:  # below level 8, a query sees a key until the entry that expires it
             self._check_unexpired(reader, key, found, began_s)
 
     def check_stale(self, reader, key, value, max_staleness_s, own_index):
@@ -236,13 +237,14 @@ class History:
         raise InvariantError("L6", f"{reader} misses {what}: {key.decode()} is {value!r:.12} after {versions[0]}")
 
     def _check_unexpired(self, reader, key, found, at_s):
-        if all(each.ttl and self._is_over(each.ttl, at_s) for each in found):
+        if all(each.ttl and at_s > self._end_s(each.ttl) for each in found):
             raise InvariantError("J3", f"{reader} reads an expired value of {key.decode()} at {at_s:.4f} s: {found}")
 
-    def _is_over(self, ttl, at_s):
-        if ttl.term >= self._term:
-            return at_s > ttl.last_s
-        if not ttl.spreads:
-            return False  # written below level 8, when no downtime counted
-        spreads_s = self._spreads_s[ttl.spreads - 1 :]
-        return at_s > max(ttl.last_s, ttl.real_s + spreads_s[0] + max(spreads_s) + self._wall_error_s)
+    def _end_s(self, ttl):
+        """Return when a TTL has certainly ended, for the readers of its own term and of all later ones."""
+        ends_s = [
+            at_s + (ttl.deadline_ms - wall_ms) / 1000 / (1 - self._drift) + ROUNDING_S
+            for term, at_s, wall_ms in self._times
+            if term > ttl.term
+        ]
+        return max([ttl.last_s, *ends_s])

@@ -81,9 +81,12 @@ class Holds:
         command = command_in(data)
         if command in self.cache_writes:
             return True
-        if command and command[0] in (kv_commands.KEEP_ALIVE, kv_commands.REVOKE):
-            return kv_leases.decode(command) not in host.machine.store._leases  # it may have been a cache key's TTL
-        return False
+        if not command or command[0] not in (kv_commands.KEEP_ALIVE, kv_commands.REVOKE):
+            return False
+        id = kv_leases.decode(command)
+        leases = host.machine.store._leases
+        # For all that the node knows, such a lease is a cache key's TTL: a new one, or one that a first attempt ended.
+        return id > leases.last or (command[0] == kv_commands.REVOKE and id not in leases)
 
     def _find(self, host, proposal):
         log = host.node.log

@@ -18,6 +18,7 @@ from .history import CACHE, KEYS, PAGE_KEYS, SESSION_KEYS, SESSIONS
 
 TIMEOUT_S = 2.0
 TTLS_S = (None, None, 0.1, 0.25, 0.6, 60)
+OUTAGE_TTL_S = 1.4  # outlasts a short downtime and the election after it
 STALENESS_S = (0, 0, 0.25, 0.6, 5)
 ASKING_SHARE = 0.04  # of the reads that the copy cannot answer; asking the cluster every time would take most of a run
 OTHER_KEYS = (b"plain", EVICTABLE_ROOT + b"tasks/result")
@@ -157,8 +158,8 @@ class Writers:
         self._rng = service.rng.fork("writers")
         self._numbers = count(1000, 1000)  # so that the values stay distinct after increments
         self._actions = [self.set, self.set, self.set_many, self._add, self._touch, self._incr, self._delete]
-        self._actions += [self._clear, self._put, self._cas, self._put_on_lease, self._end_or_renew_lease]
-        self._actions += [self._end_or_renew_lease, self._share_lease, self._put_other, self._use_lock_or_queue]
+        self._actions += [self._clear, self._put, self._cas, self._put_on_lease, self.end_or_renew_lease]
+        self._actions += [self.end_or_renew_lease, self._share_lease, self._put_other, self._use_lock_or_queue]
 
     def start(self, process, action=None, key=None):
         """Begin a write, by default a random one."""
@@ -203,6 +204,9 @@ class Writers:
     async def set_for_ever(self, process, key):
         await writes.apply(self._calls(process, key), {key: self._value()}, None, TIMEOUT_S)
 
+    async def set_for_an_outage(self, process, key):
+        await writes.apply(self._calls(process, key), {key: self._value()}, OUTAGE_TTL_S, TIMEOUT_S)
+
     async def set_many(self, process, key):
         keys = [each for each in KEYS if each == key or self._rng.happens(0.5)]
         changes = {each: self._value() if self._rng.happens(0.9) else None for each in keys}
@@ -241,7 +245,7 @@ class Writers:
         if ttl := self._any_ttl():
             await self._calls(process, key).put(key, self._value(), lease=ttl.lease, timeout=TIMEOUT_S)
 
-    async def _end_or_renew_lease(self, process, key):
+    async def end_or_renew_lease(self, process, key):
         if ttl := self._any_ttl():
             calls = self._calls(process)
             await self._rng.pick((calls.revoke, calls.keep_alive))(ttl.lease, TIMEOUT_S)

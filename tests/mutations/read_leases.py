@@ -23,12 +23,12 @@ READ_LEASES = (
     ),
     _bug("a lease is too long", _HOLDER, "grant.asked_ms + duration_ms", "grant.asked_ms + duration_ms + 20"),
     _bug("a lease counts from its arrival", _HOLDER, "grant.asked_ms + duration_ms", "now + duration_ms"),
-    _bug("a start does not erase the epoch", "quorate/runtime/assembly", "marks.epoch = 0", "pass"),
+    _bug("a start does not erase the epoch", "quorate/runtime/assembly", "ports.directory.end_read_lease()", "pass"),
     _bug("nobody waits for a former member", _GRANTOR, "if _may_have_lost_member(node.log):", "if False:"),
     _bug("a grant ignores the age of its round", _GRANTOR, "LEASE_MS - self._unconfirmed_ms(now)", "LEASE_MS"),
     _bug("a snapshot marks nothing", _HOLDER, "if write.install is not None:", "if False:"),
     _bug("a range deletion marks nothing", _KEYS, "return any((start < each", "return False and any((start < each"),
-    _bug("the end of a TTL by its id marks nothing", _KEYS, " or lease.kind == kv_leases.EXEMPT", ""),
+    _bug("the end of a TTL by its id marks nothing", _KEYS, "return lease.kind == kv_leases.EXEMPT", "return False"),
     _bug("a holder ignores drift", _HOLDER, " * (1_000_000 - drift_ppm) // (1_000_000 + drift_ppm)", ""),
     _bug("a lease precedes its index", _HOLDER, " and granted[0].index <= self._node.log.readable_index", ""),
     _bug("a lease precedes its keys", _FEED, "if self._unsent or self._unlisted or self._view", "if self._view"),
@@ -37,17 +37,20 @@ READ_LEASES = (
     # It returns no expired value, and misses no live one.
     _bug("a reader ignores expiry", _COPY, "if now + most_ms > expiry_ms or now + wall_ms > deadline_ms:", "if False:"),
     _bug("a reader ignores downtime", _COPY, " or now + wall_ms > deadline_ms", ""),
+    _bug("a lease precedes the term's time", _HOLDER, " and not self._timekeeper.is_awaited()", ""),
     _bug("a key in doubt is a miss", _COPY, "expiry_ms < now + least_ms", "expiry_ms < now + most_ms"),
     _bug("a stale read has no bound", _COPY, " and staleness_s < max_staleness_s", " and max_staleness_s > 0"),
     _bug("a stale read misses its own write", _COPY, "copy.index < applied_index", "copy.index < 1"),
     _bug("a session's use goes unreported", _COPY, "used < copy.recent_use", "used < 0"),
     _bug("a copy has other keys", _KEYS, "            if key.startswith(PREFIXES):", "            if True:"),
     # The prices stay small.
-    _bug("the release of a lock is held", _KEYS, "lease is None or lease.kind == kv_leases.EXEMPT", "True"),
+    _bug("the release of a lock is held", _KEYS, "return lease.kind == kv_leases.EXEMPT", "return True"),
     _bug("a batch is held whole", _GRANTOR, "if self._is_held[first]:", "if True:"),
     _bug("no timer ends a hold", "raft/driver/server", "self._wake_by(reply_ms)", "pass"),
     _bug("a member that stops keeps its lease", _GRANTOR, "(NO_EPOCH, release.epoch)", "(NO_EPOCH,)"),
-    _bug("a leader that stops is presumed to read", _GRANTOR, "(NO_EPOCH, release.epoch)", "(release.epoch,)"),
-    _bug("a member that lags gets leases", _GRANTOR, "self.leader.match_of(member) >= owed", "True"),
+    _bug(
+        "a leader that stops is presumed to read", _GRANTOR, "(NO_EPOCH, release.epoch)", "{release.epoch} - {NO_EPOCH}"
+    ),
+    _bug("a member that lags gets leases", _GRANTOR, " and self._keeps_up(member, now)", ""),
     _bug("a lease is renewed late", _GRANTOR, "RENEW_MS = 100", "RENEW_MS = 400"),
 )
