@@ -39,6 +39,7 @@ PATHS = {
     "micro/test_load.py": EXTENDED,
     "faults/test_django_shop.py": EXTENDED,
     "faults/test_prefork.py": EXTENDED,
+    "faults/test_cache_reads.py": EXTENDED,
     "faults/test_service.py": EXTENDED,
     "shell/test_lock_faults.py": EXTENDED,
     "faults/test_moving.py": EXTENDED,
