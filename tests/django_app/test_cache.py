@@ -13,6 +13,7 @@ from django.core.exceptions import ImproperlyConfigured
 from quorate import Member, MemberClosed, OutOfBounds, ReadFailed, Unavailable
 from quorate.actors.runtime import background
 from quorate.actors.storage import marks
+from quorate.client.store import updates
 from quorate.django.cache import Cache, backend
 from quorate.raft.driver.log_timer import LogTimer
 from tests.member.members import create, running, runtime_of
@@ -212,6 +213,18 @@ def test_expired_key_is_gone_before_the_leader_has_logged_that(member, monkeypat
         assert read("key") is None
 
 
+def test_keys_that_are_about_to_expire_share_one_entry(member, monkeypatch):
+    cache = new_cache(LOCAL_READS=False)
+    values = {str(number): number for number in range(100)}
+    cache.set_many(values, 3600)
+    monkeypatch.setattr(updates, "EXPIRY_DOUBT_MS", 1000 * YEAR_S)
+    before = entries_of(member)
+
+    assert cache.get_many(values) == values
+
+    assert entries_of(member) - before < 5
+
+
 def is_local(cache, key):
     with suppress(ReadFailed):
         cache._read_here(cache._copy(), key, None)
@@ -285,7 +298,7 @@ def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp
     [
         ({"location": "redis://:hunter2@localhost"}, "a name, not an address"),
         ({"location": ["localhost"]}, "a name, not an address"),
-        ({"PASSWORD": "hunter2"}, "are LOCAL_READS, CALL_TIMEOUT, IGNORE_EXCEPTIONS; remove PASSWORD"),
+        ({"PASSWORD": "hunter2"}, "are LOCAL_READS, CALL_TIMEOUT, IGNORE_EXCEPTIONS; correct or remove PASSWORD"),
         ({"MAX_ENTRIES": 10}, "eviction budget"),
         ({"LOCAL_READS": "false"}, "True or False"),
         ({"IGNORE_EXCEPTIONS": "false"}, "IGNORE_EXCEPTIONS must be True or False"),

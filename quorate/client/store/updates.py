@@ -80,11 +80,11 @@ async def read_cached(
         found = (await calls._query(kv_commands.get(key), deadline.left_s)).value, False, 0
     value, wants_use, expiry_ms = found
     if is_expiring(expiry_ms, wall_ms()):
-        if not await _use(calls, key, deadline):
+        if not await report_use(calls, key, deadline):
             return value if wall_ms() <= expiry_ms else None
         value = (await calls._query(kv_commands.get(key), deadline.left_s)).value
     elif wants_use and reports_use:
-        await _use(calls, key, deadline)  # if that fails, the next read reports it
+        await report_use(calls, key, deadline)  # if that fails, the next read reports it
     return value
 
 
@@ -93,7 +93,8 @@ def is_expiring(expiry_ms: int, wall_ms: int) -> bool:
     return 0 < expiry_ms < wall_ms + EXPIRY_DOUBT_MS
 
 
-async def _use(calls: Store, key: bytes, deadline: Deadline) -> bool:
+async def report_use(calls: Store, key: bytes, deadline: Deadline) -> bool:
+    """Send a `Use`, which like any entry also removes the keys that have expired. Return whether it was applied."""
     with suppress(QuorateError):
         await _apply(calls, Use(key), min(deadline.left_s, USE_TIMEOUT_S))
         return True

@@ -13,9 +13,10 @@ from asgiref.sync import sync_to_async
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, MEMCACHE_MAX_KEY_LENGTH, BaseCache
 from django.core.exceptions import SynchronousOnlyOperation
 
+from quorate.actors.client.deadline import Deadline
 from quorate.actors.errors import CommandRefused, NotANumber
 from quorate.actors.runtime.loop import run
-from quorate.client.store.updates import is_expiring, read_cached
+from quorate.client.store.updates import is_expiring, read_cached, report_use
 from quorate.django.process import call_timeout_s, get_member
 from quorate.raft.errors import QuorateError, ReadFailed
 from quorate.raft.machines.kv_commands import GET_USED
@@ -129,18 +130,25 @@ class Cache(BaseCache):
         return await read_cached(calls, self._key(key, version), self._timeout_s, wall_ms, sessions.is_only_copy(key))
 
     def _ask_many(self, keys: Iterable[Any], version: int | None) -> dict[Any, bytes | None]:
-        left_s = run(_blocking().until_leader(self._timeout_s))
+        """Like `_ask`, but all keys share each round trip."""
+        calls = _blocking()
+        deadline = Deadline(self._timeout_s)
+        run(calls.until_leader(deadline.left_s))
+        names = {key: self._key(key, version) for key in keys}
+        found = dict.fromkeys(names)
         with get_member().pipeline() as pipeline:
-            futures = {key: pipeline._query(GET_USED + self._key(key, version), left_s) for key in keys}
-        found = {}
-        for key, future in futures.items():
-            with suppress(CommandRefused):  # see `read_cached`, also for the expiry
-                value, _, expiry_ms = future.get()
-                if not is_expiring(expiry_ms, wall_ms()):
-                    found[key] = value
-                    continue
-            found[key] = run(self._ask(_blocking(), key, version))
-        return found
+            try:
+                futures = {key: pipeline._query(GET_USED + name, deadline.left_s) for key, name in names.items()}
+                answers = {key: future.get() for key, future in futures.items()}
+            except CommandRefused:  # see `read_cached`, also for the expiry
+                again = list(names)
+            else:
+                found = {key: value for key, (value, _, _) in answers.items()}
+                again = [key for key, (_, _, expiry_ms) in answers.items() if is_expiring(expiry_ms, wall_ms())]
+                if again and not run(report_use(calls, names[again[0]], deadline)):
+                    return found | {key: None for key in again if wall_ms() > answers[key][2]}
+            futures = {key: pipeline.get(names[key], deadline.left_s) for key in again}
+        return found | {key: future.get() for key, future in futures.items()}
 
     def _read_many_here(self, keys: Iterable[Any], version: int | None) -> tuple[dict[Any, bytes | None], list[Any]]:
         """Return the values in the order of the keys, with None so far for those that follow, to be asked for."""

@@ -53,7 +53,7 @@ def parse_options(location: object, params: Mapping[str, Any]) -> Options:
     if unknown:
         hint = ". The cluster's eviction budget limits its size" if "MAX_ENTRIES" in unknown else ""
         raise ImproperlyConfigured(
-            f"the OPTIONS of a Quorate cache are {', '.join(_KNOWN)}; remove {', '.join(unknown)}{hint}"
+            f"the OPTIONS of a Quorate cache are {', '.join(_KNOWN)}; correct or remove {', '.join(unknown)}{hint}"
         )
     call_timeout_s = given.get("CALL_TIMEOUT", CALL_TIMEOUT_S)
     if type(call_timeout_s) not in (int, float) or not 0 < call_timeout_s < math.inf:
