@@ -64,7 +64,7 @@ class Claim:
         starts: the store's count of the job's claims, including this one. It exceeds `attempt` after a crash.
         context: the trace context of its put; empty if there was none.
         until_s: the time before which its lease cannot expire.
-        is_prefetched: whether no worker had asked for it. The store then counts it only from its first renewal on.
+        is_prefetched: whether no worker had asked for it.
         took_s: how long a pool has taken to run it; infinite until then.
         holders: the thread and the task that run it.
         begin_by_s: when the job returns to the queue if its worker has not begun it; infinite once it has.

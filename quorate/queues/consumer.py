@@ -272,7 +272,6 @@ class Consumer:
         now_s = self.home.now_s()
         if next(iter(self._running.values()), math.inf) > now_s:
             return
-        self._return_prefetched()  # a renewal would count them as begun
         soon_s = now_s + self.policy.ttl / 6
         for claim in list(takewhile(lambda claim: self._running[claim] <= soon_s, self._running)):
             self._running[claim] = now_s + self.policy.ttl / 3
@@ -357,7 +356,7 @@ class Consumer:
             warn = partial(self._warn, claim.id, f"is still running after {limit_s:g} s, the queue's warn_after")
             claim.timers.append(self.home.loop.call_later(limit_s, warn))
         if claim.is_prefetched:
-            self.prefetched.add(claim, asked_s)
+            self.prefetched.add(claim)
         else:
             self._hand_out(claim, must_store=has_crashed or claim.is_suspect)
 

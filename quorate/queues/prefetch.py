@@ -36,8 +36,8 @@ class Prefetched:
         """When to return those that are left; infinite if there are none."""
         return self._until_s if self._claims else math.inf
 
-    def add(self, claim: Claim, asked_s: float) -> None:
-        self._until_s = asked_s + HOLD_S
+    def add(self, claim: Claim) -> None:
+        self._until_s = self._now_s() + HOLD_S
         self._claims.append(claim)
 
     def take(self) -> Claim | None:

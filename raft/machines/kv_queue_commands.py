@@ -95,8 +95,8 @@ class Exchange:
             workers of release 0.4 rely on that.
         wanted: how many jobs to claim.
         is_undo: whether to return the jobs with this ticket, because the result of their claim was lost.
-        prefetch: how many more jobs to claim, as long as the next one is new. Their attempts count only from their
-            first report on, since they may never begin. It replaces `max_attempts`, and needs feature level 8.
+        prefetch: how many more jobs to claim, as long as the next one is new. It replaces `max_attempts`, and needs
+            feature level 8.
     """
 
     def __init__(

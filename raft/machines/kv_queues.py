@@ -215,14 +215,13 @@ class _Queue:
             record = index.record_at(key)
             if record is None:
                 return accepted, claimed, buried, key, True
-            is_prefetch = len(claimed) + len(buried) >= request.wanted
-            if is_prefetch and not self._is_new(key, record):
+            if len(claimed) + len(buried) >= request.wanted and not self._is_new(key, record):
                 break
             if key in index.taken and record.attempts >= request.max_attempts:
                 self._bury(key, record, ABANDONED)
                 buried.append(record.id)
             else:
-                claimed.append(self._claim(key, record, worker, request.ttl_ms, is_prefetch))
+                claimed.append(self._claim(key, record, worker, request.ttl_ms))
                 size_bytes += len(claimed[-1][1]) + len(claimed[-1][-1])
         return accepted, claimed, buried, None, index.has_ready
 
@@ -251,19 +250,17 @@ class _Queue:
         """Whether a job cannot have killed a worker, and would return to the same position in the queue."""
         return key == self._prefix + READY + record.id and not record.attempts and not record.tally
 
-    def _claim(self, key: bytes, record: Record, worker: bytes, ttl_ms: int, is_prefetch: bool) -> "Claimed":
+    def _claim(self, key: bytes, record: Record, worker: bytes, ttl_ms: int) -> "Claimed":
         store = self._store
         taken = self._prefix + TAKEN + record.id
-        attempts = record.attempts + 1
-        if not is_prefetch:
-            record.attempts = attempts  # it counts from now on, in case the job kills its worker
+        record.attempts += 1  # it counts from now on, in case the job kills its worker
         store._operate(PUT_WITH_TTL, taken + LEASE, worker, ttl_ms)
         store._put(taken, record.encode(worker))
         if key != taken:
             store._delete(key)
         value = store._value_of(self._prefix + VALUES + record.id) or b""
         context = self._index.attributes_of(record).context[: commands.MAX_CONTEXT_BYTES]
-        return record.id, value, attempts, record.tally, store.revision, context
+        return record.id, value, record.attempts, record.tally, store.revision, context
 
     def _report(self, report: "Report", request: "Exchange") -> bool:
         """Return whether a report counts. From feature level 8 on, it does until another claim has replaced its own."""

@@ -128,7 +128,7 @@ def test_prefetch_has_its_golden_encoding_and_effect_at_level_8():
 
     assert command.hex() == "05ff0200017100000000000007d0000000000000000100000000000001f4800000020001000000"
     held = [json.loads(value) for key, value in store.items() if b"/held/" in key and not key.endswith(stored.LEASE)]
-    assert [attempts for _, _, _, attempts, *_ in held] == [1, 0, 0]
+    assert [attempts for _, _, _, attempts, *_ in held] == [1, 1, 1]
 
 
 def test_late_reports_have_their_golden_effects_at_level_8():

@@ -99,17 +99,6 @@ def test_prefetch_is_ignored_below_level_8_as_by_earlier_releases(level, claimed
     assert len(claim(store, prefetch=2)) == claimed
 
 
-def test_prefetched_job_counts_only_from_its_first_report():
-    store = new_store(8)
-    asked, renewed, waiting = [store.apply(add()).value[0] for _ in range(3)]
-    assert claim(store, prefetch=2) == [(asked, 1), (renewed, 1), (waiting, 1)]
-    assert is_accepted(store, Report(renewed, 1, RUNNING, 1, 0))
-
-    store.pass_time(1001)
-
-    assert claim(store, 2, wanted=3) == [(asked, 2), (renewed, 2), (waiting, 1)]
-
-
 @pytest.mark.parametrize(
     ("attempts", "tally", "delay_ms"), [(1, 0, 0), (0, 1, 0), (0, 0, 100)], ids=["begun", "cut off", "delayed"]
 )

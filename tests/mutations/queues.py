@@ -61,12 +61,10 @@ QUEUES = (
     _bug("a cancelled claim stays", "consumer", "if taker.claim is not None:", "if False:", _SCRIPTED),
     _bug("a lost claim stays", "consumer", "is_undo = self._open_ticket is not None", "is_undo = False", _SCRIPTED),
     _bug("all processes compete", "consumer", "self._is_standby = True", "pass", _SCRIPTED),
-    _in_store("a prefetch counts as a start", "kv_queues", "if not is_prefetch:", "if True:"),
-    _in_store("any job is prefetched", "kv_queues", "if is_prefetch and not", "if False and not"),
+    _in_store("any job is prefetched", "kv_queues", "not self._is_new(key, record)", "False"),
     _in_store("level 7 prefetches", "kv_queues", " if self._store._is_level_8() else 0", "", _STORE),
     _bug("a slow job holds others up", "consumer", ", self.prefetched.until_s)", ", math.inf)", _PREFETCH),
     _bug("a prefetched job begins late", "prefetch", "self._now_s() < self._until_s", "True", _PREFETCH),
     _bug("slow jobs are prefetched", "consumer", "note_job(claim.took_s)", "note_job(0)", _PREFETCH),
     _bug("a stop keeps prefetched jobs", "consumer", "grace)\n        self._return_prefetched()", "grace)", _PREFETCH),
-    _bug("a prefetched job is renewed", "consumer", "self._return_prefetched()  # a renewal", "# ", _PREFETCH),
 )

@@ -97,7 +97,7 @@ class Queues(Workload):
         self._answers = {}  # the ids that puts with a key have returned, which may be those of other jobs
         self._cancels = {}  # by id: whether a cancellation has succeeded, or None if that is unknown
         self._taken = defaultdict(list)
-        self._claims = defaultdict(dict)  # by id and token: whether the store has made the claim as a prefetch
+        self._claims = defaultdict(set)  # the tokens of each id
         self._running = {}
         self._succeeded, self._done = set(), set()  # the tokens of attempts that may have been, or were, marked done
         self._late = set()  # the tokens of attempts that have ended after their lease
@@ -182,8 +182,7 @@ class Queues(Workload):
         self.service.seen["results that count after the lease"] += bool(self._late & self._done & set(tokens))
         attempts = [job.attempt for _, job in runs]
         repeats = sum(
-            job.attempt == again.attempt and not worker.is_closing and not self._claims[id][job.token]
-            for (worker, job), (_, again) in pairwise(runs)
+            job.attempt == again.attempt and not worker.is_closing for (worker, job), (_, again) in pairwise(runs)
         )
         if (
             attempts != sorted(attempts)
@@ -192,20 +191,12 @@ class Queues(Workload):
         ):
             raise InvariantError("Q3", f"job {number} had the attempts {attempts}")
         self.service.seen["crashes that used no attempt"] += repeats
-        self._check_prefetches(self._claims[id], [job for _, job in runs])
-
-    def _check_prefetches(self, claims, jobs):
-        """A prefetch that has not begun leaves no trace, and only a job without failures and crashes is prefetched."""
-        unbegun = {token for token, is_prefetch in claims.items() if is_prefetch} - {job.token for job in jobs}
-        for job in jobs:
-            tally = job._keepalive.tally
-            ends = tally.failures + tally.crashes
-            if ends > sum(token < job.token for token in claims.keys() - unbegun):
-                raise InvariantError("Q3", f"{job} has {tally}, so it is blamed for a prefetch")
-            if claims[job.token] and ends:
-                raise InvariantError("Q3", f"{job} was prefetched, although it has {tally}")
-            self.service.seen["prefetched jobs that began"] += claims[job.token]
-        self.service.seen["prefetched jobs that did not begin"] += len(unbegun)
+        for _, job in runs:
+            claim = job._keepalive
+            if claim.is_prefetched and claim.tally.failures + claim.tally.crashes:
+                raise InvariantError("Q3", f"{job} was prefetched, although it has {claim.tally}")
+            self.service.seen["prefetched jobs that began"] += claim.is_prefetched
+        self.service.seen["claims that did not begin"] += len(self._claims[id] - {job.token for _, job in runs})
 
     def _check_stop(self, job, changes, end_revision, was_cut_off):
         """By the end of a stop, a job is gone or has its attempt back, unless another claim has come first."""
@@ -245,11 +236,11 @@ class Queues(Workload):
     def _observe_claims(self):
         claim = _Queue._claim
 
-        def observed_claim(queue, key, record, worker, ttl_ms, is_prefetch):
+        def observed_claim(queue, key, record, worker, ttl_ms):
             if key.startswith(PREFIX):
                 self._check_priority(dict(queue._store.items()), key)
-            claimed = claim(queue, key, record, worker, ttl_ms, is_prefetch)
-            self._claims[record.id.decode()][queue._store.revision] = is_prefetch
+            claimed = claim(queue, key, record, worker, ttl_ms)
+            self._claims[record.id.decode()].add(queue._store.revision)
             return claimed
 
         self.service.enter_context(patch.object(_Queue, "_claim", observed_claim))

@@ -19,7 +19,7 @@ BEHIND = [0.001, 0.002, 0.003]  # the jobs that are prefetched with a slow one
 
 
 class Shop:
-    """Processes with one worker each. A job's value is how many seconds it takes, or "kill"."""
+    """Processes that run jobs. A job's value is how many seconds it takes, or "kill"."""
 
     def __init__(self, service):
         queues.seed_queues(service)
@@ -30,10 +30,10 @@ class Shop:
         until_ready(service)
         service.run(2)  # the feature level rises
 
-    def start(self, **settings):
+    def start(self, concurrency=1, **settings):
         worker = start(self.site, First)
         self.service.expect("H9", worker.process.why_not_ready)
-        AsyncQueue(worker.calls, "q", **settings).worker()(partial(self._run, worker))
+        AsyncQueue(worker.calls, "q", **settings).worker(concurrency=concurrency)(partial(self._run, worker))
         return worker
 
     def put(self, *values, priority=0):
@@ -141,33 +141,50 @@ def test_stop_returns_prefetched_jobs_at_once(shop):
     assert [json.loads(record)[3:] for record in shop.left("jobs/ready/").values()] == [[0, "", ""]] * len(BEHIND)
 
 
+@pytest.mark.contract("Q4")
+def test_prefetch_pays_off_when_a_round_trip_outlasts_the_hold(shop):
+    exchange = operations.exchange
+    requests = []
+
+    async def far_away(jobs, request, timeout):
+        requests.append(request)
+        await jobs.calls.loop.sleep(1.2 * HOLD_S)
+        return await exchange(jobs, request, timeout)
+
+    shop.service.enter_context(patch.object(operations, "exchange", far_away))
+    shop.put(*[0] * 30)
+
+    shop.start()
+    shop.until(lambda: not shop.left())
+
+    assert len(requests) < 15
+
+
 @pytest.mark.contract("Q3")
-@pytest.mark.parametrize("ttl", [10, 0.1], ids=["usual lease", "renewal is due"])
-def test_crash_does_not_count_against_prefetched_jobs(shop, ttl):
-    worker = shop.start_with_prefetched_jobs(60, ttl=ttl)
-    shop.service.run(HOLD_S / 2)
+def test_crash_uses_no_attempt_of_prefetched_jobs(shop):
+    worker = shop.start_with_prefetched_jobs(60, attempts=1)
 
     worker.kill()
     for _ in range(2):
-        shop.start()
+        shop.start(attempts=1)
     shop.until(lambda: set(BEHIND) <= set(shop.values()))
 
-    assert {job._keepalive.tally for _, job in shop.starts if job.value in BEHIND} == {(0, 0, 0)}
+    assert {job.attempt for _, job in shop.starts} == {1}
 
 
 @pytest.mark.contract("Q3")
 def test_prefetched_job_that_kills_its_process_becomes_a_dead_letter_alone(shop):
-    shop.put(*WARM_UP, "kill", *BEHIND)
+    shop.put(5, *WARM_UP, 0, 0, "kill", *BEHIND)
 
     def has_ended():
         return shop.left("dead/") and not shop.left()
 
     while not has_ended():
         assert shop.values().count("kill") < 10
-        worker = shop.start(attempts=1)
+        worker = shop.start(concurrency=2, attempts=1)
         shop.until(lambda worker=worker: not worker.is_alive or has_ended(), 120)
 
     killers = [job._keepalive.is_prefetched for _, job in shop.starts if job.value == "kill"]
-    assert killers == [True] + [False] * (FREE_CRASHES + 1)
     assert len(shop.left("dead/")) == 1
+    assert killers == [True] + [False] * FREE_CRASHES
     assert {job.attempt for _, job in shop.starts} == {1}

@@ -13,7 +13,7 @@ def test_every_job_ends_done_or_dead_under_all_faults():
     wanted = {"dead letters", "put raises QueueFull", "put raises OutcomeUnknown", "take raises JobLost"}
     wanted |= {"attempts refunded", "puts that found their key", "cancel returns True", "cancel returns False"}
     wanted |= {"claims among several priorities", "crashes that used no attempt", "results that count after the lease"}
-    wanted |= {"prefetched jobs that began", "prefetched jobs that did not begin"}
+    wanted |= {"prefetched jobs that began", "claims that did not begin"}
 
     check_reached(wanted, 40, Workers, queues.Queues)
 
