@@ -15,10 +15,13 @@ from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, JsonResponse
 from django.urls import path
 
+from quorate.django.process import get_member
+
 VALUE = {"name": "tea", "description": "x" * 100}
 TTL_S = 3600
 KEYS = 1000
 NAP_US = 50
+READY_S = 60
 
 _usleep = ctypes.PyDLL(None).usleep  # unlike CDLL, this keeps the GIL
 
@@ -64,6 +67,8 @@ def compute(steps: int) -> None:
 
 
 def fill(request: HttpRequest) -> JsonResponse:
+    if settings.INSTALLED_APPS:
+        get_member().wait_until_ready(READY_S)
     assert not cache.set_many({f"item{number}": VALUE for number in range(KEYS)}, TTL_S)
     return JsonResponse({})
 

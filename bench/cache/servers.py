@@ -21,7 +21,7 @@ from quorate.daemon.local_daemons import free_ports
 
 INSTALL = "apt install redis-server; pip install django gunicorn uvicorn redis hiredis"
 NAMES = ("n1", "n2", "n3")
-GUNICORN = "gunicorn bench.cache.project:wsgi() --no-control-socket --log-level warning --bind 127.0.0.1:{port}"
+GUNICORN = "gunicorn bench.cache.project:wsgi() --no-control-socket -t 0 --log-level error --bind 127.0.0.1:{port}"
 UVICORN = "uvicorn bench.cache.project:asgi --factory --lifespan off --log-level warning --port {port}"
 
 type Table = Iterator[list[str]]  # the first row is the header

@@ -22,8 +22,8 @@ from .servers import GUNICORN, NAMES, Servers, Table, interleaved
 GETS = (1, 5, 20)  # in a request
 SET_EVERY = 10  # requests
 HOLD_S = 0.005
-RATE = 150  # requests a second
-REQUESTS = 150  # in a round
+RATE = 100  # requests a second
+REQUESTS = 120  # in a round
 SERVER = f"{GUNICORN} --workers 2"
 
 _ITEMS = [f"item{number}" for number in range(KEYS)]

@@ -20,7 +20,7 @@ from django.utils.connection import ConnectionProxy
 from quorate import Machine, command
 from quorate.django.process import get_member
 
-from .project import TTL_S, VALUE, compute, configure
+from .project import READY_S, TTL_S, VALUE, compute, configure
 
 STATEMENTS = {
     "get": "assert cache.get('item')",
@@ -46,7 +46,7 @@ class Orders(Machine):
 
 def leads() -> float:
     member = get_member()
-    member.wait_until_ready(60)
+    member.wait_until_ready(READY_S)
     return member.is_leader
 
 
