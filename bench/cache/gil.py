@@ -14,9 +14,10 @@ from .project import compute
 from .servers import GUNICORN, UVICORN, Servers, Table, find, interleaved
 from .site import HOLD_S, fetch
 
-INTERVALS_US = (5000, 1000, 500, 200, 100, 50, 20)  # the first is Python's default
+INTERVALS_US = (5000, 1000, 500, 200, 100, 50)  # the first is Python's default
 HEADER = [f"{interval_us:,} µs" for interval_us in INTERVALS_US]
 SETS = 3  # in a round
+PUTS = 4000  # in a round
 CLIENTS = 4
 REQUESTS = 8  # of each client in a round
 SERVERS = {
@@ -35,26 +36,27 @@ def table(rounds: int) -> Table:
         attached = servers.start_worker(hosts[follower])
         leader.ask("fill")
         cases = {
-            "no process": (leader, []),
-            "a follower's owner": (leader, [follower]),
-            "each owner": (leader, owners),
-            "the caller, which is attached": (attached, [attached]),
+            "no process": (leader, [], "keep_computing"),
+            "a follower's owner": (leader, [follower], "keep_computing"),
+            "each owner": (leader, owners, "keep_computing"),
+            "each owner, without using a core": (leader, owners, "keep_napping"),
+            "the caller, which is attached": (attached, [attached], "keep_computing"),
         }
-        for name, (caller, busy) in cases.items():
-            yield [name, *time_sets(caller, busy, [*owners, attached], rounds)]
+        for name, (caller, busy, work) in cases.items():
+            for worker in busy:
+                worker.ask(work)
+            yield [name, *time_sets(caller, [*owners, attached], rounds)]
+            for worker in busy:
+                worker.ask("stop_threads")
 
 
-def time_sets(caller: Worker, busy: list[Worker], workers: list[Worker], rounds: int) -> list[str]:
-    for worker in busy:
-        worker.ask("keep_computing")
+def time_sets(caller: Worker, workers: list[Worker], rounds: int) -> list[str]:
     times_s: dict[int, list[float]] = {interval_us: [] for interval_us in INTERVALS_US}
     for _, interval_us in interleaved(INTERVALS_US, rounds):
         for worker in workers:
             worker.ask("switch", interval_us)
             worker.ask("measure", "default", "get", 1)  # every host keeps its lease
         times_s[interval_us].append(caller.ask("measure", "default", "set", SETS))
-    for worker in busy:
-        worker.ask("stop_threads")
     return [f"{1000 * median(each):.1f}" for each in times_s.values()]
 
 
@@ -67,6 +69,8 @@ def cost_table(rounds: int) -> Table:
         worker = servers.start_worker(host)
         work = partial(worker.ask, "compute_twice", steps * CLIENTS * REQUESTS // 2)
         yield ["two computing threads", *costs(partial(worker.ask, "switch"), work, rounds)]
+        work = partial(worker.ask, "put_keys", 0, PUTS)
+        yield ["a pipeline of store writes", *costs(partial(worker.ask, "switch"), work, rounds)]
     for name, arguments in SERVERS.items():
         with Servers() as servers:
             (host,) = servers.new_cluster(["n1"])

@@ -12,8 +12,8 @@ from bench.workers import POLL_S, Worker
 from .servers import Servers, Table, find
 
 SETTLE_S = 0.5
-PAGES = 60_000  # a little more than the default eviction budget holds
-PAGE_BYTES = 1000
+PAGES = 200_000  # more than the default eviction budget holds
+PAGE_BYTES = 300
 RECORDS = 200_000
 LOCAL_S = 100e-6  # no read that asks another process is this fast
 

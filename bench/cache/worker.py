@@ -9,9 +9,12 @@ import sys
 import threading
 import time
 import timeit
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from statistics import median
+from typing import Any
 
 import django
 from django.core.cache import cache, caches
@@ -20,7 +23,7 @@ from django.utils.connection import ConnectionProxy
 from quorate import Machine, command
 from quorate.django.process import get_member
 
-from .project import READY_S, TTL_S, VALUE, compute, configure
+from .project import READY_S, TTL_S, VALUE, compute, configure, nap
 
 STATEMENTS = {
     "get": "assert cache.get('item')",
@@ -28,6 +31,7 @@ STATEMENTS = {
     "incr": "cache.incr('count')",
 }
 BATCH = 1000
+IN_FLIGHT = 512
 PAUSE_S = 0.002
 
 _stopping = threading.Event()
@@ -75,11 +79,26 @@ def compute_twice(steps: str) -> None:
         list(pool.map(compute, [int(steps)] * 2))
 
 
+def put_keys(first: int | str, count: int | str) -> None:
+    in_flight: deque[Any] = deque()
+    with get_member().pipeline() as pipeline:
+        for number in range(int(first), int(first) + int(count)):
+            if len(in_flight) == IN_FLIGHT:
+                in_flight.popleft().get()
+            in_flight.append(pipeline.put(f"key{number}", b"x" * 100))
+    for put in in_flight:
+        put.get()
+
+
 # Threads in the background
 
 
 def keep_computing() -> None:
     _repeat(lambda: compute(1000))
+
+
+def keep_napping() -> None:
+    _repeat(nap)
 
 
 def keep_reading() -> None:
@@ -101,8 +120,7 @@ def longest_pause() -> float:
     count = len(_written_s)
     while len(_written_s) == count:
         time.sleep(PAUSE_S)
-    times_s = _written_s[:]
-    return max(later - earlier for earlier, later in zip(times_s, times_s[1:], strict=False))
+    return max(later - earlier for earlier, later in pairwise(_written_s[:]))
 
 
 def stop_threads() -> None:
@@ -136,10 +154,7 @@ def add_other_state(count: str) -> None:
     member = get_member()
     for first in range(0, int(count), BATCH):
         member.calls.add(BATCH)
-        with member.pipeline() as pipeline:
-            puts = [pipeline.put(f"key{number}", b"x" * 100) for number in range(first, first + BATCH)]
-        for put in puts:
-            put.get()
+        put_keys(first, BATCH)
 
 
 def main() -> None:

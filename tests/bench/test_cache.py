@@ -9,7 +9,7 @@ from bench.cache.servers import INSTALL, is_installed
 from tests.support.daemons import CHECKOUT
 from tests.support.timeouts import run
 
-ROWS = {"calls": 4, "site": 3, "gil": 4, "threads": 4, "pauses": 5, "memory": 2}
+ROWS = {"calls": 4, "site": 3, "gil": 5, "threads": 5, "pauses": 5, "memory": 2}
 
 
 @pytest.mark.linux
