@@ -13,6 +13,7 @@ MEMBER = (
     "quorate/member/links.py",
     "quorate/member/local.py",
     "quorate/member/sharing/attachment.py",
+    "quorate/member/sharing/cache_*.py",
     "quorate/member/sharing/clusters.py",
     "quorate/member/sharing/copies.py",
     "quorate/member/sharing/delays.py",
@@ -23,6 +24,7 @@ MEMBER = (
     "quorate/member/ticks/*.py",
     "quorate/typed/releases/*.py",
 )
+READ_LEASES = ("raft/members/read_leases.py", "raft/members/lease_holder.py", "raft/machines/kv_cache.py")
 
 
 def files(patterns=CORE + MEMBER):
@@ -35,4 +37,4 @@ def source(file):
 
 def family_of(file):
     """Return the name of the runs that must catch a bug in this file; see `seeds.py`."""
-    return "service" if file in files(MEMBER) else "cluster"
+    return "service" if file in files(MEMBER + READ_LEASES) else "cluster"

@@ -1,19 +1,24 @@
 """Reads of the cache under a lease, beside writes from everywhere and under every fault (L6, J3)."""
 
+from contextlib import nullcontext, suppress
 from functools import partial
 from unittest.mock import patch
 
+from quorate.actors.client.deadline import Deadline
+from quorate.actors.storage.marks import Marks
 from quorate.client.connections import cluster
 from quorate.member.sharing import cache_feed
 from quorate.raft.changes import LEARNER, REMOVED, VOTER, Change
 from quorate.raft.entries import CONFIGURATION
+from quorate.raft.errors import QuorateError
 from quorate.raft.machines import kv_quota
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
 from quorate.raft.messages import Append, SnapshotChunk
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.faults import partitions
-from quorate.transport_sim.faults.blows import ask_for_snapshot
+from quorate.transport_sim.faults.blows import ask_for_snapshot, delay_work
+from quorate.transport_sim.faults.states import Work
 from quorate.transport_sim.world.checker_state import InvariantError
 from quorate.transport_sim.world.network import NetworkConditions
 from tests.service.client import ClientProcess, SimNodeConnection, client_address
@@ -31,13 +36,17 @@ LEASE_S = LEASE_MS / 1000
 READ_S = 0.03  # the mean time between two reads of a process, besides those that follow a write or an expiry
 WRITE_S = 0.15  # between two writes in the service, besides those of the steps
 MAX_WRITES = 8  # in flight
-BUDGET_BYTES = 4000  # a few writes of sessions add up to an eighth of this, and make a use worth reporting again
+BUDGET_BYTES = 5000  # evicts a page now and then, and makes a use worth reporting again after any other
 SHORT_HOLD_S = 0.1  # no reply waits this long for an acknowledgement, in a calm cluster
 TRAPS = "lock", "listen", "welcome", "hello", "shut down", "release", "cache_wanted", "cache_begin", "cache", "results"
 
 
 def _ignore(error, answer):
     pass
+
+
+class _DeletedMarks(Marks):
+    is_in_place = False
 
 
 class Cache(Workload):
@@ -60,7 +69,9 @@ class Cache(Workload):
         if "busy" in plan.kinds:
             plan.busy = rng.pick((0, 0, 0.3))
             plan.slow_restores = rng.pick((0, 0.3))
-        if rng.happens(0.05):
+        if plan.members in (3, 5) and rng.happens(0.1):
+            plan.witnesses = plan.ids[-1:]
+        elif rng.happens(0.05):
             plan.programs = dict.fromkeys(plan.ids, LEASE_LEVEL) | {rng.pick(plan.ids): LEASE_LEVEL - 1}
 
     def __init__(self, service):
@@ -164,6 +175,7 @@ class Cache(Workload):
         steps += [Step("pause", self._freeze), Step("worst-moment", self._trap)]
         steps += [Step("rolling-restart", take) for take in (self._replace_worker, self._stop_gracefully)]
         steps += [Step("rolling-restart", self._upgrade)] * 10 * (not self._has_leases())
+        steps += [Step("disk-error", self._delete_marks), Step("slow-disk", self._stall_disk)]
         steps += [Step("latency", self._use_sessions), Step("latency", self._change_ttl_by_id)]
         if len(self.service.deployed) == 1:
             return steps
@@ -171,9 +183,10 @@ class Cache(Workload):
         delays = self._send_snapshot, self._send_snapshot, self._grant_ahead_of_log, self._disturb_leases
         steps += [Step("partition", take) for take in cuts] + [Step("latency", take) for take in delays]
         steps += [Step("drop", self._degrade), Step("transfer", self._transfer_without_reader)]
-        changes = self._remove_reader, self._remove_reader, self._reseat, self._lose_disk_at_takeover
+        changes = [self._remove_reader] * 3 + [self._remove_leader, self._reseat, self._lose_disk_at_takeover]
         # Without the member of the last release, the level would rise, and that member could not return.
-        return steps + [Step("membership", take) for take in changes] * self._has_leases()
+        may_change = self._has_leases() and not self.service.plan.witnesses
+        return steps + [Step("membership", take) for take in changes] * may_change
 
     def faults(self):
         faults = {"crash": Worker.kill, "pause": self._freeze_worker, "rolling-restart": Worker.close}
@@ -244,6 +257,7 @@ class Cache(Workload):
     def _replace_worker(self, site=None):
         site = site or self._site()
         old = site.workers
+        site.options += self._rng.happens(0.3)  # the owner then hands the member over
         site.start()
         if old and (worker := self._rng.pick(old)).is_open:
             self._rng.pick((Worker.close, Worker.close, Worker.kill))(worker)
@@ -255,6 +269,30 @@ class Cache(Workload):
         programs.replace_all(dict.fromkeys(self.service.deployed, LEASE_LEVEL))
         site.deploy()
         self.service.seen["upgrades to leases"] += 1
+
+    def _stall_disk(self):
+        """Entries wait in memory, unmarked, and the followers may commit those of a leader."""
+        self._stall(self._site(), LEASE_S)
+        self._keep_writing(LEASE_S)
+
+    def _delete_marks(self):
+        """The owner notices at its next renewal, and may fail to make new ones at first."""
+        site = self._site()
+        self._calm_down()
+        directory = self.service.machines.directory(site.host)
+        if (marks := directory.marks()) is None:
+            return
+        self.service.log(f"the marks of {site.host.id} are deleted")
+        self.service.seen["marks that are deleted"] += 1
+        marks.__class__ = _DeletedMarks
+        directory._marks = None
+        with (
+            patch.object(directory, "new_marks", side_effect=OSError("full"))
+            if self._rng.happens(0.3)
+            else nullcontext()
+        ):
+            self._keep_writing(LEASE_S / 2, 0.05)
+        self._kill_owner(site)
 
     def _change_ttl_by_id(self):
         """These commands name no key, so only their leases tell what they change."""
@@ -379,6 +417,24 @@ class Cache(Workload):
         self._write_at_leader()
         self.service.run(LEASE_S)
 
+    def _remove_leader(self):
+        """Its own host keeps a lease that it has granted itself. Or any member leaves by itself."""
+        leader, site = self._leader(), self._site()
+        if self._why_not_seated() or len(leader.host.node.configuration.voters) < 2:
+            return
+        if self._rng.happens(0.5) or site.runtime is None:
+            self._removed.add(leader.host.id)
+            self._change(leader, REMOVED)
+        else:
+            self._removed.add(site.host.id)
+            site.holder.loop.call_soon(partial(site.holder.loop.spawn, partial(self._leave, site.holder)))
+        self._keep_writing(LEASE_S)
+
+    async def _leave(self, worker):
+        worker.log("leaves")
+        with suppress(QuorateError):
+            await worker.process.leave(Deadline(LEASE_S))
+
     def _lose_disk_at_takeover(self):
         """The workers keep the marks of a directory that the next owner does not have."""
         site = self._site()
@@ -438,9 +494,7 @@ class Cache(Workload):
         if how == "gets no entries":
             self._hold({link}, [Append, SnapshotChunk], seconds, "drop")
         elif how == "has a stalled disk":
-            follower.host.disk.freeze(int(seconds * 1e6))
-            follower.host.changes += 1
-            self._disturb_for(seconds)
+            self._stall(follower, seconds)
         else:
             self._cut({link if how == "hears nothing" else link[::-1]}, seconds)
         term = leader.host.node.term
@@ -455,8 +509,7 @@ class Cache(Workload):
         self._calm_down()
         if not self._has_leases():
             return
-        self._is_quiet = True
-        self.service.expect("H3", lambda: self._writers.pending)
+        self._be_quiet()
         reader = self._rng.pick(self._readers.workers)
         _, key, other = SESSION_KEYS
         store = self._history.store
@@ -474,6 +527,12 @@ class Cache(Workload):
             self.service.expect("L6", lambda: not self._readers.read_locally(reader, key) and "a session is remote", 2)
         self.service.seen["sessions whose use is reported again"] += 1
         self._is_quiet = False
+        self._readers.may_ask = True
+
+    def _be_quiet(self):
+        self._is_quiet = True
+        self._readers.may_ask = False
+        self.service.expect("H3", lambda: self._writers.pending or self._readers.asking & set(self.service.workers))
 
     def _check_holds(self, since_s, cause):
         if (held_s := self._holds.longest_s(since_s)) > SHORT_HOLD_S:
@@ -526,6 +585,10 @@ class Cache(Workload):
 
     def _disturb_for(self, seconds):
         self._disturbed_until_s = max(self._disturbed_until_s, self.service.now_s() + seconds)
+
+    def _stall(self, site, seconds):
+        delay_work(self.service.cluster, site.host, Work.DISK, int(seconds * 1e6))
+        self._disturb_for(seconds)
 
     def _isolate(self, site, seconds):
         self._cut(partitions.around(site.host.id, self.service.deployed), seconds)
@@ -589,8 +652,7 @@ class Cache(Workload):
         if not self._has_leases():
             self.service.seen["runs below level 8"] += 1
             return
-        self._is_quiet = True
-        self.service.expect("H3", lambda: self._writers.pending)
+        self._be_quiet()
         writer = self._rng.pick(self.service.workers)
         result(writer, self._writers.set_for_ever(writer, PAGE_KEYS[0]))
         self._write(self._writers.set_for_ever)

@@ -94,6 +94,7 @@ class History:
         self.elected_s = 0
         self._now_s = service.now_s
         self._drift = drift
+        self._timeout_s = service.timeout_s / (1 - drift)
         self._wall_error_s = skew_s + 2 * (TOLERANCE_S + drift * POLL_TIMEOUTS * service.timeout_s) + ROUNDING_S
         self._on_expiry = on_expiry
         self._index = 0
@@ -203,9 +204,18 @@ class History:
         if self._times:  # below level 8, a query sees a key until the entry that expires it
             self._check_unexpired(reader, key, found, began_s)
 
-    def check_stale(self, reader, key, value, max_staleness_s, own_index):
-        """Judge a read that needs no lease, by a process whose own last write of the key has this entry."""
+    def check_stale(self, reader, key, value, max_staleness_s, own_index, delays):
+        """Judge a read that needs no lease.
+
+        Args:
+            own_index: the entry of the process's own last write of the key.
+            delays: when each message has reached its member, and how long that took. Staleness counts from the
+                arrival of a heartbeat, whose sender may have been deposed for an election timeout (L5).
+        """
         oldest_s = self._now_s() - max_staleness_s / (1 - self._drift) - ROUNDING_S
+        oldest_s -= max((delay_s for at_s, delay_s in delays if at_s >= oldest_s), default=0)
+        if self.elected_s > oldest_s - self._timeout_s:
+            oldest_s -= self._timeout_s
         versions = self._versions[key]
         bound = versions[bisect_right(versions, oldest_s, key=attrgetter("committed_s")) - 1]
         for index, what in ((own_index, "its own write"), (bound.index, f"a write from {max_staleness_s} s ago")):

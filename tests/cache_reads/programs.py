@@ -13,6 +13,7 @@ from quorate.member.local import LocalState
 from quorate.raft.errors import QuorateError, ReadFailed
 from quorate.raft.machines.kv_commands import EVICTABLE_ROOT
 from quorate.transport_sim.world.checker_state import InvariantError
+from quorate.transport_sim.world.host import TURN_DELAY_US
 
 from .history import CACHE, KEYS, PAGE_KEYS, SESSION_KEYS, SESSIONS
 
@@ -21,14 +22,22 @@ TTLS_S = (None, None, 0.1, 0.25, 0.6, 60)
 OUTAGE_TTL_S = 1.4  # outlasts a short downtime and the election after it
 STALENESS_S = (0, 0, 0.25, 0.6, 5)
 ASKING_SHARE = 0.04  # of the reads that the copy cannot answer; asking the cluster every time would take most of a run
+BUSY_S = TURN_DELAY_US / 1e6
 OTHER_KEYS = (b"plain", EVICTABLE_ROOT + b"tasks/result")
 LEASE_LEVEL = 8
 
 
 class Readers:
-    """The threads that read the cache. They are not on the member's loop, so they continue while that is frozen."""
+    """The threads that read the cache. They are not on the member's loop, so they continue while that is frozen.
+
+    Attributes:
+        asking: the workers that have a read at the cluster in flight.
+        may_ask: whether they begin such reads by themselves.
+    """
 
     def __init__(self, service, history):
+        self.asking = set()
+        self.may_ask = True
         self._service = service
         self._history = history
         self._seen = service.seen
@@ -36,15 +45,18 @@ class Readers:
         self._states = {}  # by worker
         self._max_staleness_s = {}
         self._own_writes = defaultdict(Counter)  # by process and key, the entry of the last one that has returned
-        self._asking = set()
         self._used = set()  # the keys that anybody has read at the cluster
+        self._sent_s = {}  # by the id of a message, with the message itself so that the id stays its own
+        self._delays = defaultdict(list)  # by host; see `History.check_stale`
+        service.network.filter = self._note_sent
+        service.cluster.overheard = self._note_arrival
 
     @property
     def workers(self):
         return [worker for worker in self._states if worker.is_alive]
 
     def add(self, worker):
-        if worker.is_alive and worker not in self._states:
+        if worker.is_alive and worker not in self._states and not worker.site.host.is_witness:
             self._states[worker] = LocalState(lambda: worker.process)
             self._max_staleness_s[worker] = self._rng.pick(STALENESS_S)
             self.read(worker, KEYS[0])
@@ -70,8 +82,8 @@ class Readers:
         self._seen["reads without a copy"] += 1
         if key in PAGE_KEYS and self._max_staleness_s[worker]:
             self._read_stale(worker, key)
-        if self._rng.happens(ASKING_SHARE) and worker not in self._asking and not self._service.is_ending:
-            self._asking.add(worker)
+        if self._rng.happens(ASKING_SHARE) and worker not in self.asking and self.may_ask:
+            self.asking.add(worker)
             worker.loop.call_soon(partial(worker.loop.spawn, partial(self._try_to_ask, worker, key)))
         return False
 
@@ -105,16 +117,25 @@ class Readers:
             if attachment.copy is not None:
                 raise InvariantError("J3", f"{worker} copies the whole state to read the cache")
 
+    def _note_sent(self, sender, receiver, message):
+        self._sent_s.setdefault(id(message), (self._service.now_s(), message))
+        return True
+
+    def _note_arrival(self, receiver, message):
+        handled_s = max(self._service.now_s(), self._service.cluster.host(receiver).paused_until_us / 1e6) + BUSY_S
+        self._delays[receiver].append((handled_s, handled_s - self._sent_s[id(message)][0]))
+
     async def _try_to_ask(self, worker, key):
         with suppress(QuorateError):
             await self.ask(worker, key)
-        self._asking.remove(worker)
+        self.asking.remove(worker)
 
     def _read_stale(self, worker, key):
         max_staleness_s = self._max_staleness_s[worker]
         with suppress(ReadFailed):
             value = self._states[worker].cache().read(key, False, max_staleness_s)
-            self._history.check_stale(worker, key, value, max_staleness_s, self._own_writes[worker][key])
+            delays = self._delays[worker.site.host.id]
+            self._history.check_stale(worker, key, value, max_staleness_s, self._own_writes[worker][key], delays)
             self._seen["stale reads"] += 1
 
     def _count(self, worker):
