@@ -14,6 +14,7 @@ from quorate.raft.errors import QuorateError
 from quorate.raft.machines import kv_quota
 from quorate.raft.machines.kv import KeyValue
 from quorate.raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
+from quorate.raft.members.timekeeper import ClockNote
 from quorate.raft.messages import Append, SnapshotChunk
 from quorate.runtime.options import AUTO
 from quorate.transport_sim.faults import partitions
@@ -232,6 +233,8 @@ class Cache(Workload):
         for site in service.deployed_sites:
             site.lose_power()
         service.run(self._rng.pick((0.1, 0.3, 2)))
+        if service.now_s() > expiry_s:  # the next leader then serves for a while before it knows of the downtime
+            self._hold(partitions.between(*[[id] for id in service.deployed]), [ClockNote], 2.5 * service.timeout_s)
         service.settle()
         if service.now_s() < expiry_s and (follower := self._follower()):
             service.run(max(0, expiry_s - 0.02 - service.now_s()))
