@@ -39,16 +39,18 @@ FOREIGN = -NEVER  # the expiry of a key whose lease is not its own TTL, and so m
 UNUSED = -NEVER
 
 _PAYLOAD_AT = {PLAIN: 1, STORE: 1, SESSION: HEADER_BYTES, STORE_SESSION: HEADER_BYTES}
-_NAMES_NO_KEY = (DELETE_RANGE, KEEP_ALIVE, REVOKE)
+_NAMES_NO_KEY = {bytes([DELETE_RANGE]), bytes([KEEP_ALIVE]), bytes([REVOKE])}
 
 
 def may_touch(commands: "Iterable[bytes]") -> bool:
     """Whether it is worth calling `touched_by` for the data of these entries. Every write pays for this."""
     for data in commands:
-        at = _PAYLOAD_AT.get(data[0]) if type(data) is bytes and data else None
-        if not at or at >= len(data):
-            continue
-        if data[at] in _NAMES_NO_KEY or (EVICTABLE_ROOT in data and (PREFIXES[0] in data or PREFIXES[1] in data)):
+        if type(data) is not bytes:
+            continue  # the leader refuses it
+        # For bytes, `find` takes a third of the time of `in`.
+        if data.find(EVICTABLE_ROOT) >= 0 and (PREFIXES[0] in data or PREFIXES[1] in data):
+            return True
+        if data[HEADER_BYTES : HEADER_BYTES + 1] in _NAMES_NO_KEY or data[1:2] in _NAMES_NO_KEY:
             return True
     return False
 
@@ -59,11 +61,11 @@ def touched_by(data: bytes, store: "KeyValue") -> "Sequence[bytes]":
     Args:
         store: in any state before the entry.
     """
-    if not may_touch((data,)):
+    if not may_touch((data,)) or data[0] not in _PAYLOAD_AT:
         return ()
     command = data[_PAYLOAD_AT[data[0]] :]
     try:
-        if command[0] in _NAMES_NO_KEY:
+        if command[:1] in _NAMES_NO_KEY:
             return (ANY_KEY,) if _reaches_cache(command, store) else ()
         return [key for key in _written_keys(command) if key.startswith(PREFIXES)]
     except MalformedCommand:  # the store refuses it too, or it is for a queue or another machine
@@ -87,7 +89,7 @@ def _written_keys(command: bytes) -> "list[bytes]":
 
         update = kv_updates.decode(command)
         return [] if isinstance(update, kv_updates.Use) else [update.key]
-    if command[0] == TRANSACTION:
+    if command[:1] == bytes([TRANSACTION]):
         _, then, otherwise = kv_transactions.decode(command)
         return [key for operation, key, _, _ in then + otherwise if operation != GET]
     single = decode(command)
