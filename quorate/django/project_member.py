@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 START_TIMEOUT_S = 15.0  # for the host's name to resolve; gunicorn kills a worker that takes 30 s to boot
 # A cache write needs the GIL about ten times, at the owners of all hosts, while their requests compute. The figures
 # behind this choice are in docs/benchmark.md.
-OWNER_SWITCH_INTERVAL_US = 200
+OWNER_SWITCH_INTERVAL_US = 500
 
 _NOT_DECLARED = (
     "its server has not started the project's tasks and schedules; a custom worker class of gunicorn must call "

@@ -644,7 +644,7 @@ OPTIONS = (
         "0",
         "US",
         "Python's thread switch interval for the whole process, in microseconds; 500 speeds up a member in a program "
-        "with busy threads. With 0, a daemon uses 500, a Django server uses 200 in the process that runs the member, "
+        "with busy threads. With 0, a daemon uses 500, as does a Django server in the process that runs the member, "
         "and any other embedded member changes nothing.",
     ),
     Option(
