@@ -11,6 +11,7 @@ from .kv_commands import (
     EVICTABLE_ROOT,
     GET,
     KEEP_ALIVE,
+    PUT,
     REVOKE,
     TRANSACTION,
     UPDATE_PREFIX,
@@ -61,15 +62,45 @@ def touched_by(data: bytes, store: "KeyValue") -> "Sequence[bytes]":
     Args:
         store: in any state before the entry.
     """
-    if not may_touch((data,)) or data[0] not in _PAYLOAD_AT:
+    command = _command_in(data)
+    if not command:
         return ()
-    command = data[_PAYLOAD_AT[data[0]] :]
     try:
         if command[:1] in _NAMES_NO_KEY:
             return (ANY_KEY,) if _reaches_cache(command, store) else ()
         return [key for key in _written_keys(command) if key.startswith(PREFIXES)]
     except MalformedCommand:  # the store refuses it too, or it is for a queue or another machine
         return ()
+
+
+def is_lease_of_cache_key(data: bytes, store: "KeyValue", unapplied: "Iterable[bytes]") -> bool:
+    """Whether an entry renews or revokes a lease that a cache key has, or gets from one of the entries before it.
+
+    A copy that has the put which attached the key asks the cluster for it. But that put may still be unfinished.
+    """
+    command = _command_in(data)
+    if len(command) != 9 or command[0] not in (KEEP_ALIVE, REVOKE):
+        return False
+    id = int.from_bytes(command[1:], "big")
+    lease = store._leases.by_id.get(id)
+    if lease is not None and any(key.startswith(PREFIXES) for key in lease.keys):
+        return True
+    return any(_attaches(_command_in(each), id) for each in unapplied)
+
+
+def _attaches(command: bytes, id: int) -> bool:
+    if command[:1] != bytes([TRANSACTION]):
+        return False
+    try:
+        _, then, otherwise = kv_transactions.decode(command)
+    except MalformedCommand:
+        return False
+    return any(kind == PUT and lease == id and key.startswith(PREFIXES) for kind, key, _, lease in then + otherwise)
+
+
+def _command_in(data: bytes) -> bytes:
+    """Return the command of an entry that may be for the store, or else nothing."""
+    return data[_PAYLOAD_AT[data[0]] :] if may_touch((data,)) and data[0] in _PAYLOAD_AT else b""
 
 
 def _reaches_cache(command: bytes, store: "KeyValue") -> bool:

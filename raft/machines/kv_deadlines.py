@@ -94,12 +94,11 @@ class TimedLeases(Leases):
         return min(left_ms, lease.until_ms + lease.lead_ms - wall_ms)
 
     def expiry_ms(self, key: bytes) -> int:
-        """Return the earliest time since 1970 at which a key may expire; 0 if it has no lease."""
+        """Return the earliest time since 1970 at which a key may expire; 0 if it has no deadline."""
         lease = self.by_id.get(self.of.get(key, 0))
-        if lease is None:
+        if lease is None or lease.lead_ms is None or lease.kind == GRANTED:
             return 0
-        lead_ms = self.earliest_ms if lease.lead_ms is None else min(lease.lead_ms, self.earliest_ms)
-        return self.origin_ms + lease.until_ms + lead_ms
+        return self.origin_ms + lease.until_ms + min(lease.lead_ms, self.earliest_ms)
 
     def is_overdue(self, id: int) -> bool:
         """Whether a lease exists only because its turn to be removed has not come. Call this if `overdue_ms`."""

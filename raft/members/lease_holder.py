@@ -51,6 +51,7 @@ class LeaseHolder:
         is_active: whether `advance` must be called before the end of each batch.
         marks: without them, there is no lease.
         last_mark: the index that a copy must reach to be clear of all marks.
+        ask_ms: when the next request is due.
     """
 
     def __init__(
@@ -68,7 +69,7 @@ class LeaseHolder:
         self._lease: "ReadLease | None" = None
         self._granted: "list[ReadLease]" = []  # later ones, whose index has yet to be applied
         self._wanted_ms = 0  # until when
-        self._ask_ms = 0
+        self.ask_ms = 0
         self._is_leaving = False
         self._released_term = 0  # the last whose leader was told so
         node.extensions[LeaseGrant] = self
@@ -118,7 +119,7 @@ class LeaseHolder:
             self._epoch = self.marks.epoch = NO_EPOCH
             self._lease = None
             self._granted = []
-            self._ask_ms = 0
+            self.ask_ms = 0
 
     # The lease
 
@@ -132,8 +133,8 @@ class LeaseHolder:
             return None
         if self._term != node.term:
             self._revoke()
-        if now < self._ask_ms:
-            return self._ask_ms
+        if now < self.ask_ms:
+            return self.ask_ms
         if node.role.leader is None or node.snapshots.installing is not None or not may_use_leases(node):
             return None  # it takes a batch to change that
         # Entries from before an epoch have no marks. And a mark must not wait for an index that has been overwritten.
@@ -147,8 +148,8 @@ class LeaseHolder:
             node.outbox.send_in_term(node.role.leader, request)
         elif grant := self._grantor.grant(request):
             self.on_lease_grant(grant, now)
-        self._ask_ms = now + RENEW_MS
-        return self._ask_ms
+        self.ask_ms = now + RENEW_MS
+        return self.ask_ms
 
     def _release(self) -> None:
         """Give up the lease, and tell each leader so, which then need not wait for it."""

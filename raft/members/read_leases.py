@@ -9,7 +9,7 @@ elected before that round was sent, so a new leader knows that all earlier lease
 
 from ..entries import CONFIGURATION
 from ..features import READ_LEASE_LEVEL
-from ..machines.kv_cache import touched_by
+from ..machines.kv_cache import is_lease_of_cache_key, touched_by
 from ..messages import Message, is_number
 from ..quorum import reached
 
@@ -279,10 +279,20 @@ class LeaseGrantor:
     def guard(self, proposal):
         """Return a proposal that is about to be appended, or a stand-in that holds the replies to its cache writes."""
         self.follow_role()
-        if self._grants is None or self._store is None:
+        store = self._store
+        if self._grants is None or store is None:
             return proposal
-        is_held = [bool(touched_by(data, self._store)) for data in proposal.commands]
+        is_held = [
+            bool(touched_by(data, store)) or is_lease_of_cache_key(data, store, self._unapplied(proposal))
+            for data in proposal.commands
+        ]
         return _CacheProposal(proposal, is_held, self._grants, self.held) if any(is_held) else proposal
+
+    def _unapplied(self, proposal):
+        log = self._node.log
+        for index in range(log.applied_index + 1, log.last_index + 1):
+            yield log.entry(index).data
+        yield from proposal.commands
 
     def send_replies(self, now: int) -> "int | None":
         """Send the replies that no lease holds up any longer; return when the next one is due, if any."""

@@ -30,3 +30,17 @@ def test_many_seeds_pass():
 @pytest.mark.extended
 def test_seed_repeats_its_run():
     assert simulation(3, Cache).run().check() == simulation(3, Cache).run()
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [10202856, 10203116, 10202514, 10201048],
+    ids=[
+        "a revocation follows a held put on its lease",
+        "a revocation follows an unapplied put on its lease",
+        "the marks are deleted while no lease is granted",
+        "a granted lease outlasts its TTL while the cluster cannot write",
+    ],
+)
+def test_seed_that_has_failed_passes(seed):
+    simulation(seed, Cache).run().check()

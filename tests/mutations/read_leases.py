@@ -24,7 +24,7 @@ READ_LEASES = (
     _bug("a lease is too long", _HOLDER, "grant.asked_ms + duration_ms", "grant.asked_ms + duration_ms + 20"),
     _bug("a lease counts from its arrival", _HOLDER, "grant.asked_ms + duration_ms", "now + duration_ms"),
     _bug("a start does not erase the epoch", "quorate/runtime/assembly", "ports.directory.end_read_lease()", "pass"),
-    _bug("deleted marks stay in use", _FEED, " and not marks.is_in_place:", " and False:"),
+    _bug("deleted marks stay in use", _FEED, "if not marks.is_in_place:", "if False:"),
     _bug("nobody waits for a former member", _GRANTOR, "if _may_have_lost_member(node.log):", "if False:"),
     _bug("a grant ignores the age of its round", _GRANTOR, "LEASE_MS - self._unconfirmed_ms(now)", "LEASE_MS"),
     _bug("a snapshot marks nothing", _HOLDER, "if write.install is not None:", "if False:"),

@@ -492,10 +492,9 @@ class State:
 
     def _expiry_ms(self, key: bytes) -> int:
         lease, clock = self.leases.get(self.items[key].lease), self.clock
-        if lease is None or clock is None:
+        if lease is None or clock is None or lease.lead_ms is None or not lease.is_implicit:
             return 0
-        leads_ms = [clock.earliest_ms] if lease.lead_ms is None else [clock.earliest_ms, lease.lead_ms]
-        return clock.origin_ms + lease.until_ms + min(leads_ms)
+        return clock.origin_ms + lease.until_ms + min(clock.earliest_ms, lease.lead_ms)
 
     def _holds(self, kind: str, key: bytes, operand: object) -> bool:
         item = self.items.get(key)

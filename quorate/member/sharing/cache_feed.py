@@ -48,6 +48,7 @@ class HostCache:
         self.feeds: list[CacheFeed] = []
         self._directory = runtime.ports.directory
         self._holder = self.node.hold_read_lease()
+        self._checked_ms = 0
         self._problem = ""  # that was logged last
         self.node.signals.batch.add(self._after_batch)
 
@@ -81,9 +82,11 @@ class HostCache:
     def _after_batch(self) -> None:
         lease = self._holder.current()
         marks = self._holder.marks
-        if lease is not self.lease and marks is not None and not marks.is_in_place:
-            lease = None  # somebody has deleted the file, so the member's next run could not end a lease
-            self._share_marks()
+        if marks is not None and self._holder.ask_ms != self._checked_ms:  # with each request, granted or not
+            self._checked_ms = self._holder.ask_ms
+            if not marks.is_in_place:  # somebody has deleted the file, so the member's next run could not end a lease
+                lease = None
+                self._share_marks()
         self.lease = lease
         applied_index = self.node.applied_index
         marked_index = min(self._holder.last_mark, applied_index)
