@@ -501,10 +501,14 @@ class Cache(Workload):
         else:
             self._cut({link if how == "hears nothing" else link[::-1]}, seconds)
         term = leader.host.node.term
-        self._keep_writing(2 * LEASE_S, 0.2)
+        self._keep_writing(0.01, 0.09)
+        # Another fault may keep that write from committing, and until then the follower lacks nothing.
+        node = leader.host.node
+        is_behind = node.leading is not None and node.leading.match_of(follower.host.id) < node.log.commit_index
+        self._keep_writing(2 * LEASE_S - 0.09, 0.17)
         since_s = self.service.now_s()
         self._keep_writing(1.2 * LEASE_S, 0.12)
-        if self._leader() is leader and leader.host.node.term == term:
+        if is_behind and self._leader() is leader and leader.host.node.term == term:
             self._check_holds(since_s, f"{follower.host.id}, which has lagged for two leases,")
 
     def _use_sessions(self):
@@ -550,7 +554,8 @@ class Cache(Workload):
         for worker in service.workers:
             self._readers.add(worker)
         if self._has_leases():
-            service.expect("L6", self._without_lease, 5)
+            # A removal whose outcome was unknown may still take effect.
+            service.expect("L6", lambda: self.why_unsettled() or self._without_lease(), 5)
 
     def _without_lease(self):
         read = partial(self._readers.read_locally, reports_use=False)
@@ -663,7 +668,9 @@ class Cache(Workload):
         are_local = []
         for _ in range(20):
             self.service.run(LEASE_S / 20)
-            are_local += [self._readers.read(each, PAGE_KEYS[0]) for each in self._readers.workers]
+            # A member applies no entry while it saves the state of a typed machine.
+            readers = [each for each in self._readers.workers if not each.site.host.node.log.is_paused]
+            are_local += [self._readers.read(each, PAGE_KEYS[0]) for each in readers]
         if sum(are_local) < 0.8 * len(are_local):
             raise InvariantError("L6", f"in a calm cluster, only {sum(are_local)} of {len(are_local)} reads are local")
 
