@@ -47,10 +47,15 @@ class Store:
         return [line for line in self._lines if "eviction budget" in line]
 
 
+class Unwrapped:
+    def __new__(cls, machine, store):
+        return store
+
+
 @pytest.fixture
 def store(monkeypatch):
     # The simulator would wrap the store, and a member reports only on a plain one.
-    monkeypatch.setattr("tests.service.releases._UnrecordedStore", lambda machine, store: store)
+    monkeypatch.setattr("tests.service.releases._UnrecordedStore", Unwrapped)
     monkeypatch.setattr("quorate.actors.log.MUTED", ContextVar("never muted", default=False))
     with scripted(1, config=SLOW) as service, captured_log() as lines:
         yield Store(service, lines)
