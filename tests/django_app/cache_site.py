@@ -10,7 +10,7 @@ from django.urls import path
 from quorate.django.cache.checks import check_caches
 from tests.support.waiting import T
 
-__all__ = ["cache", "problems", "visit", "with_timeout"]
+__all__ = ["cache", "copied_keys", "problems", "visit", "with_timeout"]
 
 BACKEND = {"BACKEND": "quorate.django.Cache"}
 
@@ -50,6 +50,11 @@ def visit(view):
     """Return the text of a page, or the name of its exception."""
     response = browser.get(f"/{view}")
     return response.exc_info[0].__name__ if response.exc_info else response.text
+
+
+def copied_keys(member):
+    local = member._lifecycle.process.attachment.cache
+    return 0 if local is None else len(local._copy.rows)
 
 
 def problems(**caches):

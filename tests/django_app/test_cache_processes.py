@@ -49,16 +49,17 @@ def test_outage_fails_requests_and_logs_nobody_out(start_site, tmp_path):
 
 
 @pytest.mark.parametrize("guest", [False, True], ids=["attached", "guest"])
-def test_local_reads_see_own_writes_and_only_servers_fetch_the_state(start_site, tmp_path, guest):
+def test_local_reads_see_own_writes_and_only_servers_fetch_the_cache(start_site, tmp_path, guest):
     peers = free_peers(1)
     with Member(name="n1", peers=peers, data_dir=tmp_path / "n1", **QUICK):
         site = start_site(peers, guest=guest)
         assert site("cache.get_or_set('count', 0)") == 0
         if not guest:
-            site.until("cache._local_reader('count') is not None")
+            site.until("cache.get('count') == 0 and copied_keys(member) == 1")
 
         assert site("all(cache.incr('count') == cache.get('count') for _ in range(50))") is True
-        assert site.has_copy is not guest
+        assert site("copied_keys(member)") == (0 if guest else 1)
+        assert not site.has_copy, "of the whole state"
 
 
 def test_system_check_explains_settings(start_site):
