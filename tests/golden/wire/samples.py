@@ -1,14 +1,8 @@
 """One message of every class, with no field at its default. Their encoding in each wire version is fixed."""
 
+import sys
+
 from raft.entries import COMMAND, CONFIGURATION, NOOP, Entry
-from raft.members.checksum_comparison import ChecksumReport
-from raft.members.machine_versions import MachineNote
-from raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
-from raft.members.releases import ReleaseNote
-from raft.members.schema_changes import SchemaNote
-from raft.members.state_comparison import DigestReport
-from raft.members.state_transfer import StateChunk, StateRequest
-from raft.members.timekeeper import ClockNote
 from raft.membership import Configuration
 from raft.messages import (
     Append,
@@ -69,26 +63,40 @@ MESSAGES = (
     WrongIncarnation("n1", 8, INCARNATION),
     NoRoom("n1", 8, 43),
     NotMember("n1", 8, 7, 43, INCARNATION),
-    MachineNote("n1", 8, "Jobs ü".encode(), 2, 3, True),
-    DigestReport("n1", 8, 43, 0xD1D2D3D4D5D6D7D8),
-    SchemaNote("n1", 8, b"\x00a wish\xff"),
-    ChecksumReport("n1", 8, 1, 43, b"\x00a table\xff"),
-    ReleaseNote("n1", 8, 1, b"\x00a plan\xff"),
-    StateRequest("n1", 8, 43, 1024),
-    StateChunk("n1", 8, 43, 0xFEDCBA9876543210, 1024, b"\x00a chunk\xff", True),
-    ClockNote("n1", 8, 900, 1_800_000_000_000),
-    LeaseRequest("n1", 8, 0x1234567, 5000),
-    LeaseGrant("n1", 8, 0x1234567, 5000, 250, 43, 900),
-    LeaseRelease("n1", 8, 0x1234567),
 )
+
+# Only servers know the others, and a board could not even load their modules.
+if sys.implementation.name != "micropython":
+    from raft.members.checksum_comparison import ChecksumReport
+    from raft.members.machine_versions import MachineNote
+    from raft.members.read_leases import LeaseGrant, LeaseRelease, LeaseRequest
+    from raft.members.releases import ReleaseNote
+    from raft.members.schema_changes import SchemaNote
+    from raft.members.state_comparison import DigestReport
+    from raft.members.state_transfer import StateChunk, StateRequest
+    from raft.members.timekeeper import ClockNote
+
+    MESSAGES += (
+        MachineNote("n1", 8, "Jobs ü".encode(), 2, 3, True),
+        DigestReport("n1", 8, 43, 0xD1D2D3D4D5D6D7D8),
+        SchemaNote("n1", 8, b"\x00a wish\xff"),
+        ChecksumReport("n1", 8, 1, 43, b"\x00a table\xff"),
+        ReleaseNote("n1", 8, 1, b"\x00a plan\xff"),
+        StateRequest("n1", 8, 43, 1024),
+        StateChunk("n1", 8, 43, 0xFEDCBA9876543210, 1024, b"\x00a chunk\xff", True),
+        ClockNote("n1", 8, 900, 1_800_000_000_000),
+        LeaseRequest("n1", 8, 0x1234567, 5000),
+        LeaseGrant("n1", 8, 0x1234567, 5000, 250, 43, 900),
+        LeaseRelease("n1", 8, 0x1234567),
+    )
+    # The classes that the older versions do not know.
+    NEW_IN = {
+        2: (NotMember,),
+        4: (MachineNote, DigestReport),
+        5: (SchemaNote, ChecksumReport),
+        6: (ReleaseNote, StateRequest, StateChunk, ClockNote, LeaseRequest, LeaseGrant, LeaseRelease),
+    }
+
 for _message in MESSAGES:
     _message.incarnation = INCARNATION
     _message.cluster = CLUSTER
-
-NEW_IN = {
-    2: (NotMember,),
-    4: (MachineNote, DigestReport),
-    5: (SchemaNote, ChecksumReport),
-    6: (ReleaseNote, StateRequest, StateChunk, ClockNote, LeaseRequest, LeaseGrant, LeaseRelease),
-}
-"""The classes that the older versions do not know."""
