@@ -17,7 +17,7 @@ from quorate.system import files
 
 from .ownership import MARKS, PROCESSES
 
-SLOTS = 4096  # keys that share one only make each other's reads ask the cluster, while a write is under way
+SLOTS = 4096  # keys that share one only make each other's reads ask the cluster, while a write is in progress
 EPOCH = SLOTS
 EVERYTHING = SLOTS + 1
 SLOT_BYTES = 8

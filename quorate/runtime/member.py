@@ -147,8 +147,8 @@ class MemberRuntime:
 
     async def _await_release(self, deadline: Deadline) -> None:
         """Wait until the message has left that tells a new leader not to wait for this member's read lease."""
-        patience = Deadline(min(deadline.left_s, LEASE_MS / 1000))
-        while self.actor is not None and not self.actor.is_term_stored and patience.left_s:
+        lease_end = Deadline(min(deadline.left_s, LEASE_MS / 1000))
+        while self.actor is not None and not self.actor.is_term_stored and lease_end.left_s:
             await self.loop.sleep(WORKERS_POLL_S)
 
     async def _await_workers(self) -> bool:

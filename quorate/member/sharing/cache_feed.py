@@ -145,7 +145,8 @@ class CacheFeed:
 
     def next_messages(self) -> list[Message]:
         """Return the next changes. With the last of them come the index that they reach, and the lease."""
-        index, lease = self._host.node.applied_index, self._host.lease
+        index = self._host.node.applied_index
+        lease = self._host.lease
         if not index:
             return []  # the store is being restored
         messages: list[Message] = []
@@ -153,15 +154,18 @@ class CacheFeed:
             self._table = self._view.table
             self._unsent = {}
             self._unlisted = [(prefix, prefix) for prefix in PREFIXES]
-            self.index, self.lease = 0, None
+            self.index = 0
+            self.lease = None
             messages.append(("cache_begin",))
         rows = self._next_rows()
         if self._unsent or self._unlisted or self._view.has_overdue:
-            index, lease = self.index, self.lease
+            index = self.index
+            lease = self.lease
         if rows or index != self.index or lease is not self.lease:
             renewal = () if lease is None or lease is self.lease else self._encode(lease)
             messages.append(("cache", rows, index, self._view.recent_use, renewal))
-        self.index, self.lease = index, lease
+        self.index = index
+        self.lease = lease
         return messages
 
     def _next_rows(self) -> list[tuple[bytes, Row | None]]:
