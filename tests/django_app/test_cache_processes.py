@@ -41,6 +41,7 @@ def test_outage_fails_requests_and_logs_nobody_out(start_site, tmp_path):
         assert site("visit('who'), visit('login'), visit('who')") == ("nobody", "", "ann")
 
     site("with_timeout(0.1)")
+    site.until("visit('who') != 'ann' and not member.is_leader")  # its read lease and its term outlast the other member
     assert site("visit('who'), visit('async_who'), visit('login')") == ("Unavailable",) * 3
 
     site(f"with_timeout({T})")
