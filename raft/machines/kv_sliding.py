@@ -7,7 +7,7 @@ the current one ends, so its TTL says when that is. The previous cost counts for
 from .kv_commands import PUT, PUT_WITH_TTL
 from .kv_leases import GRANTED
 from .kv_outcomes import DONE, Result
-from .kv_windows import MAX_COST, is_number, refusal_of_new_limit
+from .kv_windows import MAX_COST, is_number
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,9 +21,6 @@ def admit(
     store: "UpdatedStore", key: bytes, period_ms: int, amount: int, limit: int
 ) -> "tuple[Operation | None, Result]":
     """Return the put that adds a hit, if its window has room, and the result; see `kv_updates.SlidingHit`."""
-    refusal = None if amount else refusal_of_new_limit(store, key)
-    if refusal is not None:
-        return None, refusal
     stored = _in_one_key(store, key)
     previous, current, ttl_ms = stored or _in_two_keys(store, key) or (0, 0, period_ms)
     has_ended = ttl_ms <= period_ms

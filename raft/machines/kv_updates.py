@@ -141,6 +141,10 @@ class Hit:
 
     def resolve(self, store: "UpdatedStore") -> "Resolved":
         """Decide what to do with the key."""
+        refusal = None if self.amount else kv_windows.refusal_of_new_limit(store, self.key)
+        return self._admit(store) if refusal is None else (None, refusal)
+
+    def _admit(self, store: "UpdatedStore") -> "Resolved":
         return kv_windows.admit(store, self.key, self.ttl_ms, self.amount, self.limit)
 
 
@@ -153,8 +157,7 @@ class SlidingHit(Hit):
 
     KIND = SLIDING_HIT
 
-    def resolve(self, store: "UpdatedStore") -> "Resolved":
-        """Decide what to do with the key."""
+    def _admit(self, store: "UpdatedStore") -> "Resolved":
         return kv_sliding.admit(store, self.key, self.ttl_ms, self.amount, self.limit)
 
 

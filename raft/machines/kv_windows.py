@@ -32,9 +32,6 @@ def admit(
     store: "UpdatedStore", key: bytes, period_ms: int, amount: int, limit: int
 ) -> "tuple[Operation | None, Result]":
     """Return the put that adds a hit, if its window has room, and the result; see `kv_updates.Hit`."""
-    refusal = None if amount else refusal_of_new_limit(store, key)
-    if refusal is not None:
-        return None, refusal
     marks, now_ms = _window_of(store, key)
     first = _first_since(marks, now_ms, period_ms)
     total = _total_at(marks, len(marks) - _MARK)
