@@ -3,6 +3,7 @@
 from .mutation import Mutation
 
 _SWEEP = "tests/cache_reads/test_cache.py::test_many_seeds_pass"
+_RARE = "tests/cache_reads/test_cache.py::test_seed_that_has_failed_passes"
 _GRANTOR = "raft/members/read_leases"
 _HOLDER = "raft/members/lease_holder"
 _KEYS = "raft/machines/kv_cache"
@@ -10,8 +11,8 @@ _FEED = "quorate/member/sharing/cache_feed"
 _COPY = "quorate/member/sharing/cache_copy"
 
 
-def _bug(name, file, before, after):
-    return Mutation(f"read leases: {name}", ((f"{file}.py", before, after),), _SWEEP)
+def _bug(name, file, before, after, test=_SWEEP):
+    return Mutation(f"read leases: {name}", ((f"{file}.py", before, after),), test)
 
 
 READ_LEASES = (
@@ -34,6 +35,14 @@ READ_LEASES = (
     _bug("a lease precedes its index", _HOLDER, " and granted[0].index <= self._node.log.readable_index", ""),
     _bug("a lease precedes its keys", _FEED, "if self._unsent or self._unlisted or self._view", "if self._view"),
     _bug("a key on a granted lease is read locally", _KEYS, "if lease.kind != kv_leases.EXEMPT:", "if False:"),
+    _bug("a revocation overtakes a held put", _KEYS, "lease is not None and any(", "False and any(", _RARE),
+    _bug(
+        "a revocation overtakes an unapplied put",
+        _KEYS,
+        "return any(_attaches(",
+        "return False and any(_attaches(",
+        _RARE,
+    ),
     _bug("there are leases below level 8", _GRANTOR, " and node.features.level >= READ_LEASE_LEVEL", ""),
     # It returns no expired value, and misses no live one.
     _bug("a reader ignores expiry", _COPY, "if now + most_ms > expiry_ms or now + wall_ms > deadline_ms:", "if False:"),
