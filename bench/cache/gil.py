@@ -81,7 +81,8 @@ def cost_table(rounds: int) -> Table:
 def costs(switch: Callable[[int], float], work: Callable[[], object], rounds: int) -> list[str]:
     """Return the median ratios to Python's default. `switch` sets the interval, and returns the CPU time so far."""
     work()  # a warm-up
-    wall_s, cpu_s = {}, {}
+    wall_s = {}
+    cpu_s = {}
     for number, interval_us in interleaved(INTERVALS_US, rounds):
         used_s = switch(interval_us)
         wall_s[number, interval_us] = timeit.timeit(work, number=1)

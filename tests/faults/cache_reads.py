@@ -35,8 +35,10 @@ class Process:
     """One Django process at a time."""
 
     def __init__(self, number, host, folder, board, within, environment):
-        self.number, self.host = number, host
-        self._folder, self._board = folder, board
+        self.number = number
+        self.host = host
+        self._folder = folder
+        self._board = board
         self._settings = {"within": within, "environment": environment, "program": "tests.faults.cache_process"}
 
     @property
