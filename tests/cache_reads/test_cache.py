@@ -34,12 +34,10 @@ def test_seed_repeats_its_run():
 
 @pytest.mark.parametrize(
     "seed",
-    [10202856, 10203116, 10202514, 10201048],
+    [10202856, 10202514],
     ids=[
         "a revocation follows a held put on its lease",
-        "a revocation follows an unapplied put on its lease",
         "the marks are deleted while no lease is granted",
-        "a granted lease outlasts its TTL while the cluster cannot write",
     ],
 )
 def test_seed_that_has_failed_passes(seed):

@@ -4,6 +4,7 @@ from .mutation import Mutation
 
 _SWEEP = "tests/cache_reads/test_cache.py::test_many_seeds_pass"
 _RARE = "tests/cache_reads/test_cache.py::test_seed_that_has_failed_passes"
+_SCRIPTED = "tests/machines/test_cache_keys.py"
 _GRANTOR = "raft/members/read_leases"
 _HOLDER = "raft/members/lease_holder"
 _KEYS = "raft/machines/kv_cache"
@@ -41,6 +42,13 @@ READ_LEASES = (
         _KEYS,
         "return any(_attaches(",
         "return False and any(_attaches(",
+        _SCRIPTED,
+    ),
+    _bug(
+        "only a grant notices deleted marks",
+        _FEED,
+        "self._holder.ask_ms != self._checked_ms:",
+        "lease is not self.lease:",
         _RARE,
     ),
     _bug("there are leases below level 8", _GRANTOR, " and node.features.level >= READ_LEASE_LEVEL", ""),
@@ -49,6 +57,13 @@ READ_LEASES = (
     _bug("a reader ignores downtime", _COPY, " or now + wall_ms > deadline_ms", ""),
     _bug("a lease precedes the term's time", _HOLDER, " and not self._timekeeper.is_awaited()", ""),
     _bug("a key in doubt is a miss", _COPY, "expiry_ms < now + least_ms", "expiry_ms < now + most_ms"),
+    _bug(
+        "a granted lease has a deadline",
+        "raft/machines/kv_deadlines",
+        "lease.kind == GRANTED:\n            return 0",
+        "lease.kind == GRANTED:\n            return self.origin_ms + lease.until_ms + self.earliest_ms if lease else 0",
+        _SCRIPTED,
+    ),
     _bug("a stale read has no bound", _COPY, " and staleness_s < max_staleness_s", " and max_staleness_s > 0"),
     _bug("a stale read misses its own write", _COPY, "copy.index < applied_index", "copy.index < 1"),
     _bug("a session's use goes unreported", _COPY, "used < copy.recent_use", "used < 0"),
