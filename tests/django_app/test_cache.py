@@ -4,19 +4,20 @@ import asyncio
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from http import HTTPStatus
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
-from quorate import Member, MemberClosed, OutOfBounds, ReadFailed, Unavailable
+from quorate import Member, MemberClosed, OutOfBounds, ReadFailed, TransferRefused, Unavailable
 from quorate.actors.runtime import background
 from quorate.actors.storage import marks
 from quorate.client.store import updates
 from quorate.django.cache import Cache, backend
 from quorate.raft.driver.log_timer import LogTimer
-from tests.member.members import create, running, runtime_of
+from tests.member.members import QUICK, create, free_peers, running, runtime_of
+from tests.member.workers import Worker
 from tests.support.threads import started_threads
 from tests.support.waiting import T, until
 
@@ -263,6 +264,33 @@ def test_reads_ask_the_cluster_while_the_directory_cannot_share_memory(tmp_path,
 
         obstacle.rmdir()
         until(lambda: is_local(cache, "key"))
+
+
+@pytest.mark.parametrize(
+    "read",
+    [lambda cache: cache.get("key"), lambda cache: cache.get_many(["key"])["key"]],
+    ids=["get", "get_many"],
+)
+def test_read_that_may_lag_does_not_wait_for_a_write_that_cannot_commit(tmp_path, monkeypatch, read):
+    peers = free_peers(2)
+    settings = {**QUICK, "name": "n2", "peers": peers, "data_dir": str(tmp_path / "n2")}
+    with (
+        Member(name="n1", peers=peers, data_dir=tmp_path / "n1", wait_ready=False, **QUICK) as member,
+        closing(Worker(tmp_path / "n2.log", "Tally = None", settings)) as other,
+        ThreadPoolExecutor(1) as writer,
+    ):
+        monkeypatch.setattr(backend, "get_member", lambda: member)
+        monkeypatch.setattr(backend, "MAX_STALENESS_S", YEAR_S)
+        other("member.start()")
+        new_cache().set("key", "old")
+        with suppress(TransferRefused):  # if it leads already
+            member.cluster.transfer_leadership("n1", timeout=T)
+        until(lambda: is_local(new_cache(), "key"))
+
+        other.freeze()
+        writer.submit(new_cache(CALL_TIMEOUT=0.1).set, "key", "new")
+        until(lambda: not is_local(new_cache(), "key"))
+        assert read(new_cache(LOCAL_READS=True)) == "old"
 
 
 def test_member_that_is_cut_off_reads_locally_for_a_while_and_never_sessions(tmp_path, monkeypatch):

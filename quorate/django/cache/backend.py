@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from itertools import batched
@@ -14,12 +14,13 @@ from django.core.cache.backends.base import DEFAULT_TIMEOUT, MEMCACHE_MAX_KEY_LE
 from django.core.exceptions import SynchronousOnlyOperation
 
 from quorate.actors.client.deadline import Deadline
-from quorate.actors.errors import CommandRefused, NotANumber
+from quorate.actors.errors import CommandRefused, NotANumber, Unavailable
 from quorate.actors.runtime.loop import run
 from quorate.client.store.updates import is_expiring, read_cached, report_use
 from quorate.django.process import call_timeout_s, get_member
 from quorate.raft.errors import QuorateError, ReadFailed
 from quorate.raft.machines.kv_commands import GET_USED
+from quorate.raft.members.read_leases import LEASE_MS
 from quorate.system.clocks import wall_ms
 
 from . import entries, outages, sessions, writes
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
 # Keys expire only through the log, so without a bound, a member that is cut off would serve them for ever.
 MAX_STALENESS_S = 5.0  # longer than an election, during which nothing changes anyway
+LEASE_S = LEASE_MS / 1000
 MAX_READS = 128  # in flight for one `get_many`, so that it cannot crowd out other requests
 
 Timeout = float | None
@@ -127,12 +129,30 @@ class Cache(BaseCache):
         return await self._ask(await _awaitable(), key, version)
 
     async def _ask(self, calls: AsyncKeyValueCalls, key: Any, version: int | None) -> bytes | None:
-        return await read_cached(calls, self._key(key, version), self._timeout_s, wall_ms, sessions.is_only_copy(key))
+        """Read a key at the cluster. If the read may lag, it goes back to the copy once the lease must have ended.
 
-    def _ask_many(self, keys: Iterable[Any], version: int | None) -> dict[Any, bytes | None]:
+        Otherwise a write that cannot commit would block the readers of its key for the whole timeout.
+        """
+        name = self._key(key, version)
+        if self.options.reads is Reads.STALE and not sessions.is_session(key):
+            with suppress(Unavailable):
+                return await read_cached(calls, name, LEASE_S, wall_ms, reports_use=False)
+            with suppress(QuorateError):
+                return self._read_here(self._copy(), key, version)
+        return await read_cached(calls, name, self._timeout_s, wall_ms, sessions.is_only_copy(key))
+
+    def _ask_many(self, keys: Sequence[Any], version: int | None) -> dict[Any, bytes | None]:
         """Like `_ask`, but all keys share each round trip."""
+        found: dict[Any, bytes | None] = {}
+        if self.options.reads is Reads.STALE:
+            with suppress(Unavailable):
+                return self._read_at_cluster(keys, version, LEASE_S)
+            found, keys = self._read_many_here(keys, version)
+        return found | self._read_at_cluster(keys, version, self._timeout_s) if keys else found
+
+    def _read_at_cluster(self, keys: Iterable[Any], version: int | None, timeout_s: float) -> dict[Any, bytes | None]:
         calls = _blocking()
-        deadline = Deadline(self._timeout_s)
+        deadline = Deadline(timeout_s)
         run(calls.until_leader(deadline.left_s))
         names = {key: self._key(key, version) for key in keys}
         found = dict.fromkeys(names)

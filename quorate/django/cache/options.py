@@ -69,5 +69,5 @@ def parse_options(location: object, params: Mapping[str, Any]) -> Options:
 def _flag(given: Mapping[str, Any], name: str) -> bool:
     value = given.get(name, False)
     if not isinstance(value, bool):
-        raise ImproperlyConfigured(f"the cache option {name} must be True or False")
+        raise ImproperlyConfigured(f"the cache option {name} must be True or False; leave it out for the default")
     return value
