@@ -34,10 +34,11 @@ def test_seed_repeats_its_run():
 
 @pytest.mark.parametrize(
     "seed",
-    [10202856, 10202514],
+    [10202856, 10202514, 10401934],
     ids=[
         "a revocation follows a held put on its lease",
         "the marks are deleted while no lease is granted",
+        "writes that a healed partition has lost time out at a follower",
     ],
 )
 def test_seed_that_has_failed_passes(seed):

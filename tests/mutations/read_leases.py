@@ -77,5 +77,12 @@ READ_LEASES = (
         "a leader that stops is presumed to read", _GRANTOR, "(NO_EPOCH, release.epoch)", "{release.epoch} - {NO_EPOCH}"
     ),
     _bug("a member that lags gets leases", _GRANTOR, " and self._keeps_up(member, now)", ""),
+    _bug(
+        "a leader is avoided for writes that an earlier fault has lost",
+        "quorate/client/connections/node",
+        "number > self._answered.get(kind, 0) and ",
+        "",
+        _RARE,
+    ),
     _bug("a lease is renewed late", _GRANTOR, "RENEW_MS = 100", "RENEW_MS = 400"),
 )

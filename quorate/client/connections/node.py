@@ -227,6 +227,7 @@ class NodeConnection:
         self._reader = RowReader(ANSWER_BYTES)
         self._pending: dict[int, _Pending] = {}
         self._last = 0  # id of the last request
+        self._answered: dict[int, int] = {}  # by kind, the id of the request that was answered last
         self._pieces: list[bytes] = []  # encoded requests that have not been sent yet
         self._pieces_bytes = 0
         self._flush_soon: Stop | None = None
@@ -512,6 +513,7 @@ class NodeConnection:
             if asked is None:
                 continue
             kind, reply, _ = asked
+            self._answered[kind] = answer.number
             try:
                 if kind == PROPOSE:
                     result: Any = reply_in(answer)
@@ -546,6 +548,7 @@ class NodeConnection:
     def _check_pending(self) -> None:
         """Fail the requests that have timed out, and avoid the node for a while.
 
+        That is, unless it has answered a later request of the same kind: then a fault that is over has lost this one.
         While large frames are in transit, requests and responses queue behind them, so the timeouts pause.
         """
         now_s = self._now_s()
@@ -555,7 +558,7 @@ class NodeConnection:
             until_s = max(due_s, self._bulk_s + ANSWER_S)
             if until_s < now_s:
                 del self._pending[number]
-                if kind != HELLO or not self._is_routine:
+                if number > self._answered.get(kind, 0) and (kind != HELLO or not self._is_routine):
                     self._avoid_until_s = now_s + AVOID_S
                 if kind not in _QUERIES:
                     reply(_in_doubt_error(kind, f"{self.name} did not answer in time"), None)
