@@ -32,7 +32,7 @@ def check_arguments(rng: RandomSource, request: Command) -> None:
     if request[0] == "transaction" and rng.happens(0.2):
         operations = rng.pick(([("get", b"k", None, 0)] * 129, [("put", b"k", _ZEROS, 0)] * 32))
         variants = [(*request[:3], operations)]
-    elif request[0] == "hit":
+    elif request[0] in ("hit", "slide"):
         variants = [variant for variant in variants if variant[4] != 2**63]  # a higher limit counts as the highest
     elif request[0] == "queue-add":
         variants = [(*request[:4], [NewJob(value=_TOO_LONG)])]
