@@ -107,10 +107,9 @@ def _reaches_cache(command: bytes, store: "KeyValue") -> bool:
     if command[0] == DELETE_RANGE:
         start, end, _ = kv_ranges.decode(command)
         return any((start < each or start.startswith(each)) and (end is None or end > each) for each in PREFIXES)
-    id = kv_leases.decode(command)
-    lease = store._leases.by_id.get(id)
-    if lease is None:  # it may be new, or this may be the retry of the command that has revoked it
-        return id > store._leases.last or command[0] == REVOKE
+    lease = store._leases.by_id.get(kv_leases.decode(command))
+    if lease is None:  # it may be new, or this may be the retry of a command that has found it
+        return True
     return lease.kind == kv_leases.EXEMPT  # a key with another kind is never read locally, so locks do not wait
 
 

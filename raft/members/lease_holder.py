@@ -135,7 +135,8 @@ class LeaseHolder:
             self._revoke()
         if now < self.ask_ms:
             return self.ask_ms
-        if node.role.leader is None or node.snapshots.installing is not None or not may_use_leases(node):
+        is_restoring = node.snapshots.installing or node.snapshots.restoring  # it acknowledges no entry meanwhile
+        if node.role.leader is None or is_restoring or not may_use_leases(node):
             return None  # it takes a batch to change that
         # Entries from before an epoch have no marks. And a mark must not wait for an index that has been overwritten.
         if not self._epoch or self.marks.everything > node.log.last_index:

@@ -631,7 +631,7 @@ class Cache(Workload):
     def _configuration(self):
         """Return the configuration, unless there is no leader, or it may yet change."""
         leader = self.service.cluster.leader()
-        if leader is None or not leader.node.leading.is_serving:
+        if leader is None or not leader.node.leading.is_serving or leader.node.leading.reconfiguration.ticket:
             return None
         log = leader.node.log
         configuration = log.configurations.newest

@@ -83,10 +83,8 @@ class Holds:
             return True
         if not command or command[0] not in (kv_commands.KEEP_ALIVE, kv_commands.REVOKE):
             return False
-        id = kv_leases.decode(command)
-        leases = host.machine.store._leases
-        # For all that the node knows, such a lease is a cache key's TTL: a new one, or one that a first attempt ended.
-        return id > leases.last or (command[0] == kv_commands.REVOKE and id not in leases)
+        # For all that the node knows, such a lease is a cache key's TTL: a new one, or one that a first attempt found.
+        return kv_leases.decode(command) not in host.machine.store._leases
 
     def _find(self, host, proposal):
         log = host.node.log

@@ -34,11 +34,15 @@ def test_seed_repeats_its_run():
 
 @pytest.mark.parametrize(
     "seed",
-    [10202856, 10202514, 10401934],
+    [10202856, 10202514, 10401934, 10504663, 10501258, 10504324, 10504911],
     ids=[
         "a revocation follows a held put on its lease",
         "the marks are deleted while no lease is granted",
         "writes that a healed partition has lost time out at a follower",
+        "a renewal is retried after its lease has gone",
+        "a new owner restores its snapshot slowly",
+        "a removal waits for its roll call",
+        "a leader waits to become a learner",
     ],
 )
 def test_seed_that_has_failed_passes(seed):

@@ -51,6 +51,13 @@ READ_LEASES = (
         "lease is not self.lease:",
         _RARE,
     ),
+    _bug(
+        "a retried renewal is not held",
+        _KEYS,
+        "has found it\n        return True",
+        "has found it\n        return command[0] == REVOKE or kv_leases.decode(command) > store._leases.last",
+        _RARE,
+    ),
     _bug("there are leases below level 8", _GRANTOR, " and node.features.level >= READ_LEASE_LEVEL", ""),
     # It returns no expired value, and misses no live one.
     _bug("a reader ignores expiry", _COPY, "if now + most_ms > expiry_ms or now + wall_ms > deadline_ms:", "if False:"),
@@ -84,5 +91,6 @@ READ_LEASES = (
         "",
         _RARE,
     ),
+    _bug("a member that restores asks for leases", _HOLDER, " or node.snapshots.restoring", "", _RARE),
     _bug("a lease is renewed late", _GRANTOR, "RENEW_MS = 100", "RENEW_MS = 400"),
 )
