@@ -72,6 +72,7 @@ class MachineVersions:
         self._name: bytes = version.name.encode()
         self._poll = Poll(node)
         self._bootstrap_term = 0  # the term in which `_bootstraps` was last computed
+        self._bootstrap_index = 0  # of the entry with which this member has set the version in that term
         self._bootstraps = False
         self._retry_ms = 0  # when to propose the first version again; 0 unless it was refused in that term
         self._compacted = 0  # index of the last version upgrade that the log was compacted to
@@ -101,7 +102,8 @@ class MachineVersions:
             return None
         if node.features.level < MACHINE_LEVEL:
             return max(now, self._retry_ms) if self._is_bootstrapping() else None
-        if node.log.applied_index < leader.first_index or node.snapshots.restoring is not None:
+        bootstrap_index = self._bootstrap_index if self._bootstrap_term == node.term else 0
+        if node.log.applied_index < max(leader.first_index, bootstrap_index) or node.snapshots.restoring is not None:
             return None  # unapplied entries may change the version
         return self._poll.deadline(now)
 
@@ -123,6 +125,7 @@ class MachineVersions:
         node, version = self._node, self._version
         if self._bootstrap_term != node.term:
             self._bootstrap_term = node.term
+            self._bootstrap_index = 0
             self._retry_ms = 0
             self._bootstraps = version.newest > 1 and not version.is_bootstrapped and self._has_no_commands()
         elif self._bootstraps and self._retry_ms:
@@ -138,7 +141,7 @@ class MachineVersions:
     def _bootstrap(self, now: int) -> None:
         node = self._node
         try:
-            node.propose(self._version.command(self._version.newest), now)
+            self._bootstrap_index = node.propose(self._version.command(self._version.newest), now)
         except ProposalRefused:
             self._retry_ms = when_to_retry(node, now)
         else:
