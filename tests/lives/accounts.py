@@ -1,6 +1,8 @@
 """Which clusters a service has had, who has asked for each, and which writes each has acknowledged."""
 
+from quorate.actors.storage.ownership import CHARTER
 from quorate.raft.quorum import majority
+from quorate.runtime.membership.charter import Record
 from quorate.runtime.options import AUTO
 from quorate.runtime.ports import Source
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -43,16 +45,21 @@ class Accounts:
         host = site.host
         is_first = source is None and not holders
         wanted = [_ASKED_BY[source], *[INIT] * is_first]
-        unused = [each for each in self._commands.started if each.dns is self._dns and each not in self._used]
-        unused.sort(key=lambda each: each.error is not None)  # one that has failed has rarely started a cluster
-        command = next((each for each in unused if each.words in wanted and each.is_confirmed), None)
-        if command is not None:
+        command = self._command_behind(site)
+        if command is not None and command.words in wanted:
             self._used.append(command)
             self._check_nothing_is_left_behind(host, command)
-        elif not (is_first and site.join == AUTO):
+            return command.words
+        if not (is_first and site.join == AUTO):
             beside = f"a second cluster beside that of {holders}" if holders else "a cluster"
             raise InvariantError("M23", f"{host.id} begins {beside}, which nobody has asked for")
-        return "join=auto" if command is None else command.words
+        return "join=auto"
+
+    def _command_behind(self, site):
+        """Return the command whose charter a replica carries out; None if there is none, or it has had its cluster."""
+        charter = Record.decode(site.files.get(CHARTER, "")).lineage.charter
+        unused = [each for each in self._commands.started if each.dns is self._dns and each not in self._used]
+        return next((each for each in unused if charter in each.charters), None)
 
     def _check_nothing_is_left_behind(self, host, command):
         """Check that a recovery continues from the most advanced survivor."""

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import msgpack
 
 from quorate.runtime.membership.founding import Founding, FoundingFailed, Goal, NoAnswer
-from quorate.runtime.membership.renewal import DESCRIBE
+from quorate.runtime.membership.renewal import DESCRIBE, FOUND
 from quorate.runtime.this_host import Lookup
 from quorate.transport_sim.workloads.member_ports import LOOKUP_S
 from quorate.transport_sim.world.loop import SimLoop
@@ -81,6 +81,7 @@ class Command:
 
     Attributes:
         is_confirmed: whether it has made a plan, and begun to carry it out.
+        charters: the ids of those under which it has told a replica to start a cluster.
         survivors: by address, the cluster and the applied commands of each replica in that plan.
         error: the `FoundingFailed` with which it has ended, if any.
     """
@@ -90,6 +91,7 @@ class Command:
         self.dns = dns
         self.is_confirmed = False
         self.is_over = False
+        self.charters = set()
         self.survivors = {}
         self.error = None
         self._service = service
@@ -180,6 +182,8 @@ class Command:
                 site.holder.loop.spawn(partial(_while_it_runs, site, site.runtime, answer))
 
         self._loop.call_after(self._latency_s(), arrive)
+        if request["kind"] == FOUND:
+            self.charters.add(request["pledge"].charter)
         self._orders += request["kind"] != DESCRIBE
         if self._orders == self._mishaps.last_order:
             self._loop.call_after(0, self._die)

@@ -8,8 +8,6 @@ import json
 from collections import defaultdict
 from typing import NamedTuple
 
-from quorate.actors.storage.ownership import CHARTER
-from quorate.runtime.membership.charter import Record
 from quorate.runtime.ports import Source
 from quorate.transport_sim.workloads.renewal import read_backup
 from quorate.transport_sim.world.checker_state import InvariantError
@@ -107,15 +105,11 @@ class Succession(Accounts):
             self._entitled.add(cluster)
             if site.keywords["peers"] and not self.clusters:
                 return "peers"
-        if source is Source.BACKUP and site.keywords.get("bucket_accept_loss") and not self._is_ordered(site):
+        if source is Source.BACKUP and site.keywords.get("bucket_accept_loss") and not self._command_behind(site):
             if not self.may_lose():
                 raise InvariantError("M28", f"{id} accepts a loss, although all replicas have stopped gracefully")
             return SETTING
         return super()._cause(site, source, holders)
-
-    def _is_ordered(self, site):
-        record = Record.decode(site.files[CHARTER])
-        return record.pledge.charter == record.lineage.charter != 0
 
     def follow(self, site):
         """Look at a node after a batch."""

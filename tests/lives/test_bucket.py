@@ -6,7 +6,7 @@ from quorate.runtime.advice import awaits_operator
 from quorate.runtime.bucket.backups import INTERVAL_S
 from tests.lives.bucket import MOMENTS, Bucket
 from tests.lives.bucket_platform import MARK, RESUMPTION, BucketPlatform
-from tests.lives.commands import INIT, RECOVER, RESTORE
+from tests.lives.commands import INIT, RECOVER, RESTORE, START_OVER, Mishaps
 from tests.lives.scripts import finish, follower, run, scripted, start
 from tests.lives.succession import BACKUPS, CONTINUATION, HEAD, SETTING, URL
 from tests.service.object_store import Fate, Outage
@@ -204,6 +204,22 @@ def test_replicas_wait_after_a_kill_and_name_the_command_that_accepts_the_loss(p
     check_all_wait(platform, f"run `quorate restore {URL}`")
     assert not finish(platform, RESTORE, platform.accounts.backup)
     check_serves(platform, RESTORE)
+
+
+@pytest.mark.contract("M25", "M28")
+def test_start_over_takes_the_bucket_although_an_earlier_init_was_interrupted(platform):
+    create(platform)
+    interrupted = platform.command(INIT, mishaps=Mishaps(last_order=1))
+    platform.wait_over(interrupted)
+    assert interrupted.is_confirmed
+    assert not finish(platform, INIT)
+    check_serves(platform)
+    kill_all(platform)
+    create(platform)
+
+    assert not finish(platform, START_OVER)
+
+    check_serves(platform, START_OVER)
 
 
 @pytest.mark.contract("M25", "M28")
