@@ -228,6 +228,29 @@ def test_switch_that_cannot_move_the_state_lets_writes_continue(shop):
     assert shop.call("pay", 100) == 358
 
 
+@pytest.mark.parametrize("delay_ms", [0, 300], ids=["prompt", "late"])
+def test_leader_that_has_missed_the_rollback_of_a_switch_takes_commands(shop, delay_ms):
+    cluster = shop.cluster
+    shop.deploy(DEARER, "n3")
+    shop.start(DEARER, "n2")
+    cluster.run_until(lambda: not cluster.node("n1").may_propose(), what="a fence")
+    cluster.isolate("n1")
+    shop.deploy(SHOP, "n2", "n3")
+    cluster.run(5 * cluster.election_timeout_ms)  # all plans expire
+    cluster.heal()
+    cluster.elect()
+    assert cluster.leader() != "n1"
+
+    cluster.transfer("n1")
+    cluster.run_until(lambda: cluster.leader() == "n1")
+    acknowledgements = cluster.hold(AppendAccepted)  # it can take no step until its first entry is committed
+    cluster.run(delay_ms)
+    cluster.release(acknowledgements)
+
+    assert shop.call("pay", 100) == 180
+    assert cluster.leader() == "n1"
+
+
 def test_first_command_of_a_term_waits_for_a_switch_that_begins_in_its_batch(shop):
     cluster = shop.cluster
     declared = shop.machine("n2")._typed.calls["pay"]

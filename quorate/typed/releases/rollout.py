@@ -141,9 +141,12 @@ class Rollout:
 
     def _is_open(self, leader: Leader) -> bool:
         """Whether no switch is in progress, and the leader has applied the entries of earlier terms."""
+        return not self._is_fenced() and self._node.log.readable_index >= leader.first_index
+
+    def _is_fenced(self) -> bool:
+        """Whether this node leads, and holds commands for a switch of its own or of an earlier leader."""
         switching = self._begin_switching() if self._last_plan.target else self._current_switching()
-        is_fenced = switching is not None and switching.is_fenced()
-        return not is_fenced and self._node.log.readable_index >= leader.first_index
+        return switching is not None and switching.is_fenced()
 
     def successor(self) -> str | None:
         """Return the member that should lead next, if the rollout decides that."""
@@ -340,7 +343,7 @@ class Rollout:
         """Return when `settle` must be called next. Outside a rollout, that is never."""
         release = self._release
         if self._due_ms is None:
-            if release.code and release.trust.is_authoritative:
+            if self._may_idle():
                 return None
             self._due_ms = now
         if not release.code and self._plan is NO_PLAN:
@@ -362,7 +365,6 @@ class Rollout:
         if deadline is None or deadline > now:
             return
         node = self._node
-        release = self._release
         is_due = self._due_ms is not None and self._due_ms <= now
         if is_due:
             self._due_ms = now + max(1, node.config.election_timeout_ms // SENDS_PER_TIMEOUT)
@@ -379,8 +381,17 @@ class Rollout:
         if self._current_plan() == NO_PLAN:
             self._plan = NO_PLAN
             self._guard.recorder.others = ()
-            if release.code and release.trust.is_authoritative and not self.is_replacing:
+            if self._may_idle() and not self.is_replacing:
                 self._due_ms = None
+
+    def _may_idle(self) -> bool:
+        """Whether this replica needs no periodic steps, unless a plan or a report arrives.
+
+        A new leader inherits a fence from its last plan, however old. If that switch was rolled back meanwhile, no
+        replica reports, and only the leader's own next step lifts the fence.
+        """
+        release = self._release
+        return bool(release.code) and release.trust.is_authoritative and not self._is_fenced()
 
     def _owes_first_switch(self) -> bool:
         """Whether this leader has yet to put its release in force, in a log that names none."""
