@@ -5,7 +5,7 @@ The simulator checks progress continuously. These tests set up the conditions an
 
 import pytest
 
-from quorate.raft.messages import Append, AppendAccepted, VoteReply
+from quorate.raft.messages import Append, AppendAccepted, SnapshotChunk, VoteReply
 from quorate.raft.progress import Progress
 from quorate.transport_sim.checks.conditions import STEPS
 from quorate.transport_sim.checks.pacing_rules import PacingRules
@@ -126,6 +126,48 @@ def test_checker_detects_stalled_commits():
         write_on(cluster, 1)
 
     assert found.value.invariant == "P1"
+
+
+def leave_behind(cluster):
+    """Make the next commit depend on a snapshot for n2, whose link is cut. No log write is pending afterwards."""
+    cluster.elect("n1")
+    cluster.isolate("n2")
+    for _ in range(12):
+        cluster.expect_success(cluster.propose())
+    cluster.run_until(lambda: cluster.node("n1").log.base_index > cluster.node("n2").log.last_index)
+    cluster.run(cluster.election_timeout_ms // 2)
+    cluster.crash("n3")
+    cluster.propose()
+    cluster.run(20)
+
+
+SNAPSHOTS = {"storage": "real", "snapshot_entries": 5, "snapshot_tail_entries": 0}
+
+
+@pytest.mark.contract("P1")
+@pytest.mark.parametrize("victim", ["n1", "n2"], ids=["sender", "receiver"])
+def test_disk_that_hangs_in_a_snapshot_transfer_is_not_healthy(victim):
+    with Scenario(3, **SNAPSHOTS) as cluster:
+        leave_behind(cluster)
+        cluster.stall_disk(victim, 1_000 * cluster.election_timeout_ms)
+        cluster.heal()
+
+        cluster.run(3 * STEPS * cluster.election_timeout_ms)
+
+        leader = cluster.node("n1")
+        assert cluster.leader() == "n1"
+        assert leader.log.commit_index < leader.log.last_index
+        cluster.restart(victim)
+
+
+@pytest.mark.contract("P1")
+def test_checker_detects_a_stalled_snapshot_transfer_between_healthy_disks():
+    with pytest.raises(InvariantError, match=r"P1.*commits nothing"), Scenario(3, **SNAPSHOTS) as cluster:
+        leave_behind(cluster)
+        lose(cluster, lambda sender, message: isinstance(message, SnapshotChunk) and message.last)
+        cluster.heal()
+        cluster.run(3 * STEPS * cluster.election_timeout_ms)
+        cluster.abandon()
 
 
 @pytest.mark.contract("P1")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from dataclasses import dataclass
 
 from .scheduler import Scheduler
@@ -39,10 +40,13 @@ class Delays:
     Attributes:
         slowest_us: the current worst-case latency estimate. It rises immediately after a slow write, drops once the
             disk has been faster for a while, and does not change while the disk is idle.
+        chunks_begun_us: when each pending write or read of a snapshot chunk was queued, oldest first. Log writes share
+            that queue, so a chunk that waits raises the estimate. A fast chunk never lowers it: it needs no sync.
     """
 
     def __init__(self, scheduler: Scheduler) -> None:
         self.slowest_us = 0
+        self.chunks_begun_us: deque[int] = deque()
         self._slow_at_us = 0  # when a write last took about `slowest_us`
         self._reported_us = 0  # the estimate when `look` last reported a change
         self._scheduler = scheduler
@@ -67,9 +71,11 @@ class Delays:
 
         Latencies well below the election timeout, `timeout_us`, count as fast.
         """
+        now_us = self._scheduler.now_us
+        if self.chunks_begun_us and (waited_us := now_us - self.chunks_begun_us[0]) > self.slowest_us:
+            self._done_in_us = max(self._done_in_us, waited_us)
         if self._done_in_us < 0 and not self._begun_us:
             return False
-        now_us = self._scheduler.now_us
         lasts_us, self._done_in_us = self._done_in_us, -1
         oldest_us = next(iter(self._begun_us.values()), None)
         if oldest_us is not None:

@@ -268,9 +268,17 @@ class StoredDisk(ByteDisk):
             self._receive(chunk)
             if len(self._received) > len(self._contents.get(chunk.fingerprint, b"")):
                 self._contents[chunk.fingerprint] = self._received
-        transfers.receive(self.opened, chunk, self._carry_out_of_snapshot, self._delete_received, self._tell)
+        transfers.receive(self.opened, chunk, self._write_chunk, self._delete_received, self._tell)
         if self.opened.received is None:
             self._drop_download()
+
+    def _write_chunk(self, operations: Operations, done: Callable[[int], object]) -> None:
+        def over(number: int) -> None:
+            self.delays.chunks_begun_us.popleft()
+            done(number)
+
+        self.delays.chunks_begun_us.append(self._scheduler.now_us)
+        self._carry_out_of_snapshot(operations, over)
 
     def _delete_received(self, name: str) -> None:
         self._drop_download()
@@ -280,11 +288,13 @@ class StoredDisk(ByteDisk):
         """Read a chunk of a snapshot; this takes as long as a sync."""
 
         def read() -> None:
+            self.delays.chunks_begun_us.popleft()
             try:
                 self._tell(transfers.read(self.opened, request))
             except StorageError as error:  # an older snapshot is verified only now, and may be corrupt
                 self._stop(str(error))
 
+        self.delays.chunks_begun_us.append(self._scheduler.now_us)
         self._worker.do(Job([], read, reads=True))
 
     def read_snapshot(self, snapshot: Snapshot) -> Iterable[bytes]:
@@ -295,6 +305,7 @@ class StoredDisk(ByteDisk):
     def crash(self, loses_power: bool = True) -> int:
         """Lose power, or only kill the process; return the number of writes known to be lost."""
         self._space.end()
+        self.delays.chunks_begun_us.clear()
         waiting = 0
         if self._batches is not None:
             waiting = self._batches.waiting
