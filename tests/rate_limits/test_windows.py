@@ -167,7 +167,7 @@ def test_hits_from_before_level_8_count_until_they_leave_the_window(tmp_path, st
         assert admitted(STRATEGIES[strategy](Storage(client=cluster)), limit, 2) == 2
 
     with LocalCluster(directory=tmp_path) as cluster:
-        cluster.txn().commit()  # log time stands still until the election, which takes a random time
+        cluster.txn().commit()  # log time stalls until the election, which takes a random time
         gevent.sleep(10)
         limiter = STRATEGIES[strategy](Storage(client=cluster))
         assert admitted(limiter, limit, 3) == 1
@@ -184,7 +184,7 @@ def test_sliding_window_from_before_level_8_keeps_its_hits_and_its_period(tmp_pa
         assert admitted(STRATEGIES[strategy](Storage(client=cluster)), limit, 6) == 6
 
     with LocalCluster(directory=tmp_path) as cluster:
-        cluster.txn().commit()  # log time stands still until the election, which takes a random time
+        cluster.txn().commit()  # log time stalls until the election, which takes a random time
         gevent.sleep(10)
         limiter = STRATEGIES[strategy](Storage(client=cluster))
         assert admitted(limiter, limit, 6) == 4
