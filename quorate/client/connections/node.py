@@ -548,7 +548,7 @@ class NodeConnection:
     def _check_pending(self) -> None:
         """Fail the requests that have timed out, and avoid the node for a while.
 
-        That is, unless it has answered a later request of the same kind: then a fault that is over has lost this one.
+        A node that has answered a later request of the same kind is not avoided: it has recovered since.
         While large frames are in transit, requests and responses queue behind them, so the timeouts pause.
         """
         now_s = self._now_s()

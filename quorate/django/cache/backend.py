@@ -148,7 +148,9 @@ class Cache(BaseCache):
             with suppress(Unavailable):
                 return self._read_at_cluster(keys, version, LEASE_S)
             found, keys = self._read_many_here(keys, version)
-        return found | self._read_at_cluster(keys, version, self._timeout_s) if keys else found
+        if keys:
+            found |= self._read_at_cluster(keys, version, self._timeout_s)
+        return found
 
     def _read_at_cluster(self, keys: Iterable[Any], version: int | None, timeout_s: float) -> dict[Any, bytes | None]:
         calls = _blocking()
